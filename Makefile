@@ -145,27 +145,27 @@ screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic,
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/portal-screenshot.js
 
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
-	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+	jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib (a minute)
 	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
-	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
+	jepsen/pytest.sh ftp $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
 test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and kills, compared with OpenSSH and vsftpd (under two minutes)
-	jepsen/uploads/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+	jepsen/pytest.sh uploads $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-accounts: test-needs test-programs ## groups, folders, directories, second factors, rules, bans and their import, with real clients and servers
-	jepsen/accounts/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
+	jepsen/pytest.sh accounts $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
 test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 3 minutes)
-	jepsen/shares/run.sh checker $(TARGET)/tmp
-	jepsen/clients/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+	jepsen/pytest.sh checker $(TARGET)/debug/flotilla $(TARGET)/tmp
+	jepsen/pytest.sh clients $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-shares: test-needs test-programs ## nodes on real NFS and SMB in virtual machines, with outages (root on Debian; KEEP=1 keeps the machines)
-	jepsen/shares/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+	jepsen/pytest.sh shares $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
-	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
+	jepsen/pytest.sh stores $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
 
 ssh-audit:       ## ssh-audit against a node: fails on anything beyond the accepted findings
 	$(CARGO) build --locked -p flotilla

@@ -11,8 +11,8 @@ if [ "$(id -u)" != 0 ]; then
   exit 1
 fi
 
-# shellcheck source=jepsen/stores/venv.sh
-. "$here/../../jepsen/stores/venv.sh" "${2:?usage: run.sh PROGRAM TOOLS}"
+# shellcheck source=jepsen/support/tools.sh
+. "$here/../../jepsen/support/tools.sh" "${2:?usage: run.sh PROGRAM TOOLS}"
 programs=$TOOLS/container-programs-1
 base=$TOOLS/container-base-2
 
@@ -29,7 +29,7 @@ install_tools() {
     micromamba create --quiet --yes --prefix "$programs" --channel conda-forge docker-compose=5.5.1 kubernetes-helm=4.2.0
   fi
 
-  venv container-tests pytest pytest-timeout pyyaml
+  venv pytest
 }
 
 # Caches a small Debian. Its only package source is a folder in itself, so `apt-get install` works without a network.
@@ -82,4 +82,4 @@ env -i HOME="$work" PATH="$here/bin:$programs/bin:/usr/sbin:/usr/bin:/sbin:/bin"
   PYTHONPATH="$here/../docker" PYTHONPYCACHEPREFIX="$PYTHONPYCACHEPREFIX" \
   setpriv --pdeathsig KILL unshare --net --mount --pid --fork --kill-child --mount-proc \
   ./engine.sh "$program" "$base" "$work" \
-  "$TOOLS/container-tests/bin/pytest" --quiet -rfEs -p no:cacheprovider --tb short --timeout 400 --basetemp "$work/tests" "${@:3}"
+  "$TOOLS/pytest/bin/pytest" --quiet -rfEs -p no:cacheprovider --tb short --timeout 400 --basetemp "$work/tests" "${@:3}"

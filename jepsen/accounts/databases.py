@@ -9,7 +9,7 @@ import sqlite3
 import tempfile
 from pathlib import Path
 
-from processes import Processes, free_port, run, soon
+from support.processes import Processes, free_port, run, soon
 
 NOBODY = 65534
 

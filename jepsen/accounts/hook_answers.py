@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import paramiko
 import pytest
-from directories import whole
+from support.directories import whole
 
 IN, OUT = True, False
 KEY, OTHER_KEY = "the key", "another key"

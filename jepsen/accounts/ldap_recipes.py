@@ -3,10 +3,10 @@
 import re
 from pathlib import Path
 
-from ftp_clients import PASSWORD
-from ftp_cluster import FtpCluster, make_certificate
-from processes import Processes, free_port, run, soon
-from servers import ok
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import FtpCluster, make_certificate
+from support.processes import Processes, free_port, run, soon
+from support.servers import ok
 
 MANUAL = (Path(__file__).parents[2] / "docs/directories.md").read_text()
 OPENLDAP, PPOLICY, ACTIVE_DIRECTORY = re.findall(r"```toml\n(.*?)```", MANUAL.split("## SFTPGo's hooks")[0], re.DOTALL)

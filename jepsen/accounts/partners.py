@@ -5,7 +5,7 @@ import random
 import time
 from dataclasses import dataclass
 
-from ftp_cluster import FtpUser
+from support.ftp_cluster import FtpUser
 
 # The automation's `--after`, in seconds.
 WAIT = 2

@@ -8,13 +8,13 @@ import subprocess
 from pathlib import PurePosixPath
 from urllib.parse import quote
 
-from cluster import PROGRAM
-from ftp_clients import PASSWORD
-from logins import get_token, new_admin
-from portal_cluster import Browser, Client
-from processes import soon
 from reach_judge import TOKEN, File, Party
-from servers import ok
+from support.cluster import PROGRAM
+from support.ftp_clients import PASSWORD
+from support.logins import get_token, new_admin
+from support.portal_cluster import Browser, Client
+from support.processes import soon
+from support.servers import ok
 
 ROOT = PurePosixPath("/")
 TENANT_PERMISSIONS = ["add_users", "edit_users", "del_users", "view_users", "view_events", "manage_automations"]

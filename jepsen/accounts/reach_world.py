@@ -5,15 +5,15 @@ import shlex
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
-from automations import MailServer
-from ftp_cluster import PASSWORD_HASH
-from portal_cluster import PortalCluster
-from processes import soon
 from reach_judge import TOKEN, Automation, Judge, Party, User, View, expand, mentions
 from reach_parties import ROOT, Admin, Partner
 from reach_steps import TENANTS
-from servers import ok
-from timed_cluster import TimedCluster
+from support.automations import MailServer
+from support.ftp_cluster import PASSWORD_HASH
+from support.portal_cluster import PortalCluster
+from support.processes import soon
+from support.servers import ok
+from support.timed_cluster import TimedCluster
 
 # SFTP and links are searched after each step, and the slower sources after this many.
 FULL_SEARCH_STEPS = 10

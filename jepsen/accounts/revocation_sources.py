@@ -3,12 +3,12 @@
 import json
 import uuid
 
-from directories import Hooks, attempt, whole
-from ftp_clients import PASSWORD
-from ftp_cluster import PASSWORD_HASH
-from logins import get_token, new_admin
-from portal_cluster import PortalCluster
-from servers import ok
+from support.directories import Hooks, attempt, whole
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import PASSWORD_HASH
+from support.logins import get_token, new_admin
+from support.portal_cluster import PortalCluster
+from support.servers import ok
 from test_login_certificates import new_key
 
 CONTENT = "the quarter's figures"

@@ -9,15 +9,15 @@ from dataclasses import dataclass
 from functools import partial
 
 import paramiko
-from cluster import Client as Sftp
-from ftp_clients import PASSWORD
-from logins import CUT
-from portal_cluster import Browser, Client
-from processes import soon
 from revocation_sources import CONTENT
-from servers import ok
+from support.cluster import Client as Sftp
+from support.ftp_clients import PASSWORD
+from support.logins import CUT
+from support.portal_cluster import Browser, Client
+from support.processes import soon
+from support.servers import ok
+from support.subsystem import subsystem
 from test_login_certificates import signed
-from test_subsystem import subsystem
 
 
 def reads(read):

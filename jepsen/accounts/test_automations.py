@@ -10,13 +10,13 @@ import time
 from pathlib import Path
 
 import pytest
-from automations import Automation, MailServer, Receiver, address
-from ftp_cluster import FtpCluster, FtpUser
-from logins import get_token, new_admin
-from processes import CommandFailed, run, soon
-from proxy import Hold
-from servers import ok
-from shares import Share, storage
+from support.automations import Automation, MailServer, Receiver, address
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.logins import get_token, new_admin
+from support.processes import CommandFailed, run, soon
+from support.proxy import Hold
+from support.servers import ok
+from support.virtual_folders import Share, storage
 
 MANUAL = Path(__file__).parents[2] / "docs/automations.md"
 

@@ -5,11 +5,11 @@ import os
 import time
 
 import pytest
-from automations import Automation, Receiver
-from ftp_cluster import FtpCluster, FtpUser
-from processes import CommandFailed, run, soon
-from shares import Share, storage
-from timed_cluster import TimedCluster
+from support.automations import Automation, Receiver
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.processes import CommandFailed, run, soon
+from support.timed_cluster import TimedCluster
+from support.virtual_folders import Share, storage
 
 
 @pytest.fixture(scope="module")

@@ -4,11 +4,11 @@ import contextlib
 import time
 
 import pytest
-from automations import Automation, Receiver
-from ftp_cluster import FtpUser
-from logins import Console, new_admin
-from processes import soon
-from timed_cluster import TimedCluster
+from support.automations import Automation, Receiver
+from support.ftp_cluster import FtpUser
+from support.logins import Console, new_admin
+from support.processes import soon
+from support.timed_cluster import TimedCluster
 
 HOUR, DAY = 3600, 86400
 MIDNIGHT = (int(time.time()) // DAY + 1) * DAY

@@ -4,9 +4,9 @@ import statistics
 import time
 
 import pytest
-from automations import Automation, address
-from processes import soon
-from servers import ok
+from support.automations import Automation, address
+from support.processes import soon
+from support.servers import ok
 from test_automations import cluster  # noqa: F401
 
 pytestmark = pytest.mark.long

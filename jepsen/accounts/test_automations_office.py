@@ -6,10 +6,10 @@ import signal
 import time
 
 import pytest
-from automations import Automation, MailServer, Receiver, address
-from ftp_cluster import FtpCluster, FtpUser
-from processes import CommandFailed, run, soon
-from shares import Share, storage
+from support.automations import Automation, MailServer, Receiver, address
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.processes import CommandFailed, run, soon
+from support.virtual_folders import Share, storage
 
 
 @pytest.fixture(scope="module")

@@ -4,15 +4,15 @@ import json
 import os
 
 import pytest
-from automations import Automation, Receiver
-from ftp_cluster import FtpCluster, FtpUser
-from logins import get_token, new_admin
-from processes import soon
-from proxy import Proxy
-from servers import ok
-from sftp_requests import fsync
-from shares import Share
-from test_subsystem import etc, sftp  # noqa: F401
+from support.automations import Automation, Receiver
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.logins import get_token, new_admin
+from support.processes import soon
+from support.proxy import Proxy
+from support.servers import ok
+from support.sftp_requests import fsync
+from support.subsystem import sftp
+from support.virtual_folders import Share
 
 
 def judge(request):
@@ -21,7 +21,7 @@ def judge(request):
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory, etc):  # noqa: F811
+def cluster(tmp_path_factory, etc):
     nodes, hook = FtpCluster(tmp_path_factory.mktemp("seams")), Proxy(None)
     nodes.receiver, hook.usual = Receiver(), judge
     actions = f"[actions]\nexecute_on = ['pre-upload', 'pre-delete']\nhook = '{hook.url}'\n"
@@ -89,7 +89,7 @@ def test_a_tenants_job_has_only_the_users_rights_in_a_virtual_folder(cluster):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another system user")
-def test_an_upload_behind_sshd_fires(cluster, etc):  # noqa: F811
+def test_an_upload_behind_sshd_fires(cluster, etc):
     user = FtpUser(cluster, cluster.files, username="sys")
     orders = Automation(user, "--move-to /done --call erp")
     assert sftp("sys", etc, f"put {etc}/flotilla.toml a\n").returncode == 0

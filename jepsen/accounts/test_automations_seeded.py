@@ -13,13 +13,13 @@ import random
 import time
 
 import pytest
-from automations import MailServer, address
 from partners import HABITS, WAIT, Partner
-from processes import soon
-from proxy import Proxy
-from servers import Folder, ok
-from test_explanations import on_terminal
-from timed_cluster import TimedCluster
+from support.automations import MailServer, address
+from support.processes import soon
+from support.proxy import Proxy
+from support.servers import Folder, ok
+from support.terminal import on_terminal
+from support.timed_cluster import TimedCluster
 
 HOUR, DAY = 3600, 86400
 # The node's clock is ahead of the storage's from its start, so every file is older than the retention of `/in`.

@@ -6,11 +6,11 @@ import socket
 
 import paramiko
 import pytest
-from ftp_clients import PASSWORD, Ftp
-from ftp_cluster import FtpCluster
-from logins import enrol
-from processes import CommandFailed, soon
-from servers import ok
+from support.ftp_clients import PASSWORD, Ftp
+from support.ftp_cluster import FtpCluster
+from support.logins import enrol
+from support.processes import CommandFailed, soon
+from support.servers import ok
 
 # One wrong password bans for longer than the tests take. On the last node it bans for five seconds.
 PENALTIES = (

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from cluster import PROGRAM
-from processes import run
-from servers import ok
+from support.cluster import PROGRAM
+from support.processes import run
+from support.servers import ok
 
 CONFIGS = {"smtp": {"host": "mail.example.com"}}
 

@@ -8,14 +8,14 @@ import re
 import subprocess
 
 import pytest
-from automations import Automation
-from cluster import PROGRAM
-from logins import Console, get_token, new_admin
-from portal import user, user_with  # noqa: F401
-from portal_cluster import Client, PortalCluster
-from processes import CommandFailed, run, soon
-from servers import ok
-from shares import Share
+from support.automations import Automation
+from support.cluster import PROGRAM
+from support.logins import Console, get_token, new_admin
+from support.portal import user, user_with  # noqa: F401
+from support.portal_cluster import Client, PortalCluster
+from support.processes import CommandFailed, run, soon
+from support.servers import ok
+from support.virtual_folders import Share
 
 # ruff: noqa: F811
 

@@ -15,14 +15,14 @@ from types import SimpleNamespace
 import bcrypt
 import paramiko
 import pytest
-from cluster import PROGRAM, Client
-from directories import ACCEPTED, REFUSED, UNAVAILABLE, DirectoryCluster, OpenLdap, attempt, reason, whole
-from ftp_clients import PASSWORD
-from ftp_cluster import PASSWORD_HASH
 from hook_answers import SCRIPTS, play
-from logins import TWO_STEPS, Console, new_admin, openssh, putty
-from processes import CommandFailed, run, soon
-from servers import ok, plain
+from support.cluster import PROGRAM, Client
+from support.directories import ACCEPTED, REFUSED, UNAVAILABLE, DirectoryCluster, OpenLdap, attempt, reason, whole
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import PASSWORD_HASH
+from support.logins import TWO_STEPS, Console, new_admin, openssh, putty
+from support.processes import CommandFailed, run, soon
+from support.servers import ok, plain
 
 
 @pytest.fixture(scope="module")

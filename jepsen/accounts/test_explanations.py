@@ -1,25 +1,21 @@
 """Tests that `user check`, the list of refusals and the log say what real clients meet."""
 
-import fcntl
 import ftplib
 import io
 import itertools
 import json
 import os
-import pty
 import random
 import socket
-import struct
-import subprocess
-import termios
 
 import paramiko
 import pytest
-from cluster import PROGRAM, Client
-from ftp_clients import PASSWORD
-from logins import Steps, enrol, ftp, openssh, reasons
-from processes import CommandFailed, run, soon
-from servers import ok
+from support.cluster import Client
+from support.ftp_clients import PASSWORD
+from support.logins import Steps, enrol, ftp, openssh, reasons
+from support.processes import CommandFailed, run, soon
+from support.servers import ok
+from support.terminal import on_terminal
 
 FOLDERS = ["/", "/in", "/in/deep", "/out", "/share", "/share/sub"]
 NAMES = ["a.csv", "b.exe", "C.TXT"]
@@ -212,21 +208,6 @@ def test_a_retention_run_is_no_login_and_hides_no_ban(cluster, user_with):
     assert sentences().count("logged in") == 1 and "0.0.0.0" not in sentences()
     ok(cluster.rest("POST", "iplists/2", {"ipornet": "127.49.200.1", "mode": 2}))
     assert "last came from an address that is refused" in str(cluster.get(f"users/{user.name}/access")["warnings"])
-
-
-def on_terminal(cluster, width, *words):
-    ours, theirs = pty.openpty()
-    fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("4H", 50, width, 0, 0))
-    options = ["--endpoint", cluster.admins[0], "--token-file", cluster.folder / "admin.token"]
-    with subprocess.Popen([PROGRAM, *words, *options], stdout=theirs), open(ours, "rb", buffering=0) as screen:
-        os.close(theirs)
-        text = b""
-        try:
-            while part := screen.read(4096):
-                text += part
-        except OSError:  # The command has ended.
-            pass
-    return text.decode()
 
 
 def test_a_terminal_gets_sentences_that_fit_and_a_part_finds_the_file(user):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import paramiko
 import pytest
-from servers import ok
+from support.servers import ok
 
 REPOSITORY = Path(__file__).parents[2]
 PAGE = (REPOSITORY / "docs/sftpgo-fields.md").read_text()

@@ -6,11 +6,11 @@ import stat
 
 import paramiko
 import pytest
-from cluster import MIB, User
-from ftp_clients import refused
-from processes import CommandFailed, run, soon
-from servers import ok
-from shares import STORAGES, Share, fails, storage
+from support.cluster import MIB, User
+from support.ftp_clients import refused
+from support.processes import CommandFailed, run, soon
+from support.servers import ok
+from support.virtual_folders import STORAGES, Share, fails, storage
 
 
 @pytest.mark.parametrize("name", STORAGES)

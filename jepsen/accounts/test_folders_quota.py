@@ -3,11 +3,11 @@
 import threading
 
 import pytest
-from cluster import MIB
-from ftp_clients import refused
-from processes import soon
-from proxy import Hold
-from shares import Share, fails, storage
+from support.cluster import MIB
+from support.ftp_clients import refused
+from support.processes import soon
+from support.proxy import Hold
+from support.virtual_folders import Share, fails, storage
 
 
 @pytest.mark.parametrize("name", ["files", "s3"])

@@ -5,12 +5,12 @@ import json
 import os
 
 import pytest
-from cluster import MIB
-from ftp_cluster import FtpCluster
-from processes import soon
-from proxy import Hold, Proxy, answer
-from servers import ok
-from shares import STORAGES, Share, fails, storage
+from support.cluster import MIB
+from support.ftp_cluster import FtpCluster
+from support.processes import soon
+from support.proxy import Hold, Proxy, answer
+from support.servers import ok
+from support.virtual_folders import STORAGES, Share, fails, storage
 
 COMMIT = r"^PUT \S*/orders$"
 

@@ -1,9 +1,9 @@
 """Tests sessions whose home or virtual folder gets another directory."""
 
 import pytest
-from ftp_cluster import FtpUser
-from processes import soon
-from shares import Share, fails
+from support.ftp_cluster import FtpUser
+from support.processes import soon
+from support.virtual_folders import Share, fails
 
 
 def rotate(folder):

@@ -3,7 +3,7 @@
 import fcntl
 from concurrent.futures import ThreadPoolExecutor
 
-from shares import Share, fails
+from support.virtual_folders import Share, fails
 
 
 class Office:

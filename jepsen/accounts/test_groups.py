@@ -6,8 +6,8 @@ import json
 import paramiko
 import pytest
 import requests
-from processes import CommandFailed, soon
-from servers import ok
+from support.processes import CommandFailed, soon
+from support.servers import ok
 
 
 def primary(group):

@@ -4,10 +4,10 @@ import fcntl
 import json
 
 import pytest
-from ftp_cluster import FtpCluster
-from proxy import Proxy, answer
-from sftp_requests import fsync
-from shares import Share
+from support.ftp_cluster import FtpCluster
+from support.proxy import Proxy, answer
+from support.sftp_requests import fsync
+from support.virtual_folders import Share
 
 
 def can_lock(path):

@@ -6,9 +6,9 @@ import ssl
 
 import paramiko
 import pytest
-from cluster import Cluster, User
-from processes import run
-from proxy import Proxy, answer
+from support.cluster import Cluster, User
+from support.processes import run
+from support.proxy import Proxy, answer
 
 
 @pytest.mark.parametrize("uses_proxy", [True, False])

@@ -11,15 +11,15 @@ import time
 
 import paramiko
 import pytest
-from cluster import PROGRAM, Client
 from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
 from databases import MariaDb, Postgres, Sqlite
-from ftp_clients import PASSWORD, refused
-from ftp_cluster import FtpCluster
-from processes import CommandFailed, soon
-from servers import ok, plain
 from sftpgo_source import Sftpgo, mount, secretbox
+from support.cluster import PROGRAM, Client
+from support.ftp_clients import PASSWORD, refused
+from support.ftp_cluster import FtpCluster
+from support.processes import CommandFailed, soon
+from support.servers import ok, plain
 
 READ = ["list", "download"]
 

@@ -4,11 +4,11 @@ import json
 import os
 
 import pytest
-from cluster import PROGRAM, Client
 from databases import MariaDb, Postgres, Sqlite, insert
-from ftp_clients import PASSWORD, refused
-from ftp_cluster import PASSWORD_HASH, FtpCluster
-from processes import CommandFailed, run, soon
+from support.cluster import PROGRAM, Client
+from support.ftp_clients import PASSWORD, refused
+from support.ftp_cluster import PASSWORD_HASH, FtpCluster
+from support.processes import CommandFailed, run, soon
 
 VIEW = """CREATE TABLE people (login varchar(99), password text, enabled boolean, quota_mb int, expires date);
     CREATE VIEW sftp AS SELECT * FROM people"""

@@ -5,9 +5,9 @@ import random
 from urllib.parse import urlencode
 
 import pytest
-from ftp_cluster import FtpCluster
-from processes import CommandFailed
 from sftpgo_source import Sftpgo, mount
+from support.ftp_cluster import FtpCluster
+from support.processes import CommandFailed
 
 READ = ["list", "download"]
 DAY_MS = 86_400_000

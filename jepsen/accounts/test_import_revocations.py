@@ -9,11 +9,11 @@ import random
 
 import paramiko
 import pytest
-from cluster import PROGRAM
-from ftp_cluster import FtpCluster
-from processes import CommandFailed, soon
-from servers import ok
 from sftpgo_source import Sftpgo, mount
+from support.cluster import PROGRAM
+from support.ftp_cluster import FtpCluster
+from support.processes import CommandFailed, soon
+from support.servers import ok
 
 ADDRESSES = ["127.0.0.1", "127.0.0.3", "127.0.0.4"]
 OPERATIONS = ["download", "upload"]

@@ -13,12 +13,12 @@ import uuid
 from pathlib import Path
 
 import pytest
-from cluster import PROGRAM
 from databases import Sqlite
 from foreign_tables import PASSWORD, Table, as_csv, from_script
-from ftp_clients import PASSWORD as SFTPGO_PASSWORD
-from portal_cluster import Browser, Client, PortalCluster
 from sftpgo_source import Sftpgo
+from support.cluster import PROGRAM
+from support.ftp_clients import PASSWORD as SFTPGO_PASSWORD
+from support.portal_cluster import Browser, Client, PortalCluster
 
 SEEDS = range(int(os.environ.get("FLOTILLA_SEEDS", "10")))
 VECTORS = Path(__file__).parents[2] / "node/auth/tests/it/foreign.tsv"

@@ -12,13 +12,13 @@ from types import SimpleNamespace
 
 import paramiko
 import pytest
-from cluster import Client
-from directories import ACCEPTED, REFUSED, UNAVAILABLE, attempt, reason
-from ftp_clients import PASSWORD
 from ldap_recipes import ACTIVE_DIRECTORY, BASE, OPENLDAP, PPOLICY, ExampleLdap, RecipeNode, SambaDomain
-from logins import App, openssh
-from processes import CommandFailed, run
-from servers import ok
+from support.cluster import Client
+from support.directories import ACCEPTED, REFUSED, UNAVAILABLE, attempt, reason
+from support.ftp_clients import PASSWORD
+from support.logins import App, openssh
+from support.processes import CommandFailed, run
+from support.servers import ok
 
 # The directory `more` has the entries with a `host`, and knows them by their `l`.
 MORE = """

@@ -5,9 +5,9 @@ import uuid
 from pathlib import Path
 
 import pytest
-from logins import CUT, TWO_STEPS, Console, Steps, new_admin, openssh, putty, reasons
-from processes import CommandFailed, run
-from servers import ok
+from support.logins import CUT, TWO_STEPS, Console, Steps, new_admin, openssh, putty, reasons
+from support.processes import CommandFailed, run
+from support.servers import ok
 
 ALLOWED, KEYS_ONLY = {"allow_certificates": True}, "PreferredAuthentications=publickey"
 

@@ -4,11 +4,24 @@ import base64
 import json
 
 import pytest
-from ftp_clients import PASSWORD
-from logins import CUT, TWO_STEPS, App, Console, Steps, enrol, ftp, get_token, new_admin, openssh, putty, reasons
 from paramiko import AuthenticationException as Denied
-from processes import CommandFailed
-from servers import ok
+from support.ftp_clients import PASSWORD
+from support.logins import (
+    CUT,
+    TWO_STEPS,
+    App,
+    Console,
+    Steps,
+    enrol,
+    ftp,
+    get_token,
+    new_admin,
+    openssh,
+    putty,
+    reasons,
+)
+from support.processes import CommandFailed
+from support.servers import ok
 
 CLIENTS = {
     "openssh with a key": lambda user, code: openssh(user, code=code),

@@ -5,13 +5,13 @@ import uuid
 
 import pytest
 import requests
-from cluster import NO_CLOUD, PROGRAM
-from ftp_clients import PASSWORD
-from ftp_cluster import FtpCluster, FtpUser
-from logins import App, Console, Steps, enrol, get_token, new_admin, openssh
 from paramiko import AuthenticationException as Denied
-from processes import run, soon
-from servers import ok
+from support.cluster import NO_CLOUD, PROGRAM
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.logins import App, Console, Steps, enrol, get_token, new_admin, openssh
+from support.processes import run, soon
+from support.servers import ok
 
 SETTINGS = '[sftp]\nkeyboard_interactive = true\nlogin_banner = "Only für partners\\n220 really"\n'
 PROMPTS = "PreferredAuthentications=keyboard-interactive"

@@ -1,10 +1,10 @@
 """Denied methods, logins in two steps, and TLS for one user."""
 
 import pytest
-from ftp_clients import PASSWORD
-from logins import TWO_STEPS, Steps, ftp, openssh, putty
 from paramiko import AuthenticationException as Denied
-from processes import CommandFailed
+from support.ftp_clients import PASSWORD
+from support.logins import TWO_STEPS, Steps, ftp, openssh, putty
+from support.processes import CommandFailed
 
 
 @pytest.mark.parametrize("closed", ["publickey+password", "publickey+keyboard-interactive"])

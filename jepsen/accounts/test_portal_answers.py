@@ -8,11 +8,11 @@ from base64 import b64encode
 from email.utils import formatdate
 
 import pytest
-from ftp_clients import PASSWORD
-from portal import cluster, hook, user, user_with  # noqa: F401
-from portal_cluster import Client, response_of
-from processes import CommandFailed, run, soon
-from servers import ok
+from support.ftp_clients import PASSWORD
+from support.portal import cluster, hook, user, user_with  # noqa: F401
+from support.portal_cluster import Client, response_of
+from support.processes import CommandFailed, run, soon
+from support.servers import ok
 
 # ruff: noqa: F811
 JAVA_HEADERS = {"accept": "text/html, image/gif, image/jpeg, */*; q=0.2", "user-agent": "Java/17"}

@@ -10,13 +10,13 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-from cluster import MIB, PROGRAM
-from ftp_clients import PASSWORD
-from portal import STRICT, cluster, hook, user, user_with  # noqa: F401
-from portal_cluster import Client, response_of, sha256
-from processes import TOOLS, CommandFailed, run, soon
-from proxy import answer
-from servers import ok
+from support.cluster import MIB, PROGRAM
+from support.ftp_clients import PASSWORD
+from support.portal import STRICT, cluster, hook, user, user_with  # noqa: F401
+from support.portal_cluster import Client, response_of, sha256
+from support.processes import TOOLS, CommandFailed, run, soon
+from support.proxy import answer
+from support.servers import ok
 
 # ruff: noqa: F811
 DATA = os.urandom(3 * MIB + 1)

@@ -6,12 +6,12 @@ import os
 import re
 
 import pytest
-from cluster import MIB
-from portal import STRICT, cluster, hook, user, user_with  # noqa: F401
-from portal_cluster import Browser, Client, response_of
-from processes import soon
-from proxy import answer
-from servers import ok
+from support.cluster import MIB
+from support.portal import STRICT, cluster, hook, user, user_with  # noqa: F401
+from support.portal_cluster import Browser, Client, response_of
+from support.processes import soon
+from support.proxy import answer
+from support.servers import ok
 
 # ruff: noqa: F811
 LARGE = os.urandom(32 * MIB)

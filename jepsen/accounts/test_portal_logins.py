@@ -7,13 +7,13 @@ from base64 import b64encode
 import paramiko
 import pytest
 import requests
-from cluster import Client as Sftp
-from ftp_clients import PASSWORD
-from logins import App, enrol
-from portal import STRICT, cluster, hook, user, user_with  # noqa: F401
-from portal_cluster import Browser, Client, response_of
-from processes import CommandFailed, run, soon
-from servers import ok
+from support.cluster import Client as Sftp
+from support.ftp_clients import PASSWORD
+from support.logins import App, enrol
+from support.portal import STRICT, cluster, hook, user, user_with  # noqa: F401
+from support.portal_cluster import Browser, Client, response_of
+from support.processes import CommandFailed, run, soon
+from support.servers import ok
 
 # ruff: noqa: F811
 NEW = "$2a$04$ looks like a hash"

@@ -8,13 +8,13 @@ from base64 import b64encode
 from pathlib import Path
 
 import pytest
-from automations import Automation, Receiver
-from cluster import MIB
-from ftp_clients import PASSWORD
-from portal import user, user_with  # noqa: F401
-from portal_cluster import Client, PortalCluster, response_of
-from processes import Processes, free_port, run, soon
-from servers import ok
+from support.automations import Automation, Receiver
+from support.cluster import MIB
+from support.ftp_clients import PASSWORD
+from support.portal import user, user_with  # noqa: F401
+from support.portal_cluster import Client, PortalCluster, response_of
+from support.processes import Processes, free_port, run, soon
+from support.servers import ok
 
 # ruff: noqa: F811
 EXAMPLE = Path(__file__).parents[2] / "deploy/nginx/portal.conf"

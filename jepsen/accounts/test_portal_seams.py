@@ -6,14 +6,14 @@ import ssl
 
 import pytest
 import requests
-from cluster import MIB
-from directories import OpenLdap
-from ftp_clients import PASSWORD
-from ftp_cluster import make_certificate
-from portal_cluster import Browser, Client, PortalCluster, PortalUser, response_of, sha256
-from processes import soon
-from servers import ok
-from sftp_requests import fsync
+from support.cluster import MIB
+from support.directories import OpenLdap
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import make_certificate
+from support.portal_cluster import Browser, Client, PortalCluster, PortalUser, response_of, sha256
+from support.processes import soon
+from support.servers import ok
+from support.sftp_requests import fsync
 
 DATA = os.urandom(8 * MIB)
 

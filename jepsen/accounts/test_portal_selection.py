@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 import requests
-from cluster import MIB
-from portal import cluster, hook, user, user_with  # noqa: F401
-from portal_cluster import hidden_fields
-from processes import run, soon
-from servers import ok
+from support.cluster import MIB
+from support.portal import cluster, hook, user, user_with  # noqa: F401
+from support.portal_cluster import hidden_fields
+from support.processes import run, soon
+from support.servers import ok
 
 # ruff: noqa: F811
 FILES = {"in/a.csv": b"a", "in/ü b.csv": b"", "in/tree/c": os.urandom(MIB), "in/tree/deep/d": b"d", "other": b"o"}

@@ -5,13 +5,13 @@ import json
 
 import paramiko
 import pytest
-from cluster import Client as Sftp
-from ftp_clients import PASSWORD
-from logins import CUT, App, enrol
-from portal import cluster, hook, user, user_with  # noqa: F401
-from portal_cluster import Browser, Client
-from processes import CommandFailed, soon
-from servers import ok
+from support.cluster import Client as Sftp
+from support.ftp_clients import PASSWORD
+from support.logins import CUT, App, enrol
+from support.portal import cluster, hook, user, user_with  # noqa: F401
+from support.portal_cluster import Browser, Client
+from support.processes import CommandFailed, soon
+from support.servers import ok
 
 # ruff: noqa: F811
 NEW = "a new long password"

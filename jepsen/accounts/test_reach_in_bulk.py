@@ -4,13 +4,13 @@ import json
 import subprocess
 
 import pytest
-from automations import Automation
-from cluster import PROGRAM
-from ftp_cluster import FtpCluster
-from logins import Console, new_admin
-from processes import soon
-from servers import ok
-from shares import Share
+from support.automations import Automation
+from support.cluster import PROGRAM
+from support.ftp_cluster import FtpCluster
+from support.logins import Console, new_admin
+from support.processes import soon
+from support.servers import ok
+from support.virtual_folders import Share
 
 
 @pytest.fixture(scope="module")

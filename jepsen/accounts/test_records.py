@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import requests
-from cluster import PROGRAM
-from processes import run, soon
-from servers import ok
+from support.cluster import PROGRAM
+from support.processes import run, soon
+from support.servers import ok
 
 ADDITIONS = {
     "retention": [{"path": "/in", "retention": 48, "delete_empty_dirs": True}],

@@ -6,9 +6,9 @@ import re
 import subprocess
 
 import pytest
-from cluster import PROGRAM
-from ftp_cluster import FtpCluster
-from servers import ok
+from support.cluster import PROGRAM
+from support.ftp_cluster import FtpCluster
+from support.servers import ok
 
 # The ways in which other programs name an ending, a list, a folder's files and the user.
 ENDINGS = ["*.E", ".E", "E", "**/*.E", "%.E", r"\.E$", r".*\.E", r"^.+\.E", '"*.E"', "'*.E'", "!*.E", "- *.E", r"\*.E"]

@@ -6,14 +6,14 @@ import re
 import time
 
 import pytest
-from ftp_cluster import FtpUser
-from logins import Console, new_admin
-from portal_cluster import Client, PortalCluster, PortalUser
-from processes import CommandFailed, soon
-from proxy import Hold
-from servers import ok
-from shares import Share, fails
-from timed_cluster import TimedCluster
+from support.ftp_cluster import FtpUser
+from support.logins import Console, new_admin
+from support.portal_cluster import Client, PortalCluster, PortalUser
+from support.processes import CommandFailed, soon
+from support.proxy import Hold
+from support.servers import ok
+from support.timed_cluster import TimedCluster
+from support.virtual_folders import Share, fails
 
 # The hook records each call. It refuses to remove `precious`, and waits at `slow` until the test lets it go on.
 HOOK = """#!/bin/sh

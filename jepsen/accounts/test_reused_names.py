@@ -1,12 +1,12 @@
 """A user or a role that gets an old name gets nothing else of its predecessor."""
 
 import pytest
-from automations import Automation, Receiver
-from ftp_cluster import FtpCluster
-from logins import get_token, new_admin
-from processes import soon
-from servers import ok
-from test_tenants import Tenant
+from support.automations import Automation, Receiver
+from support.ftp_cluster import FtpCluster
+from support.logins import get_token, new_admin
+from support.processes import soon
+from support.servers import ok
+from support.tenants import Tenant
 
 
 @pytest.fixture(scope="module")

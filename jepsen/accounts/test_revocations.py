@@ -12,14 +12,13 @@ from pathlib import Path
 
 import bcrypt
 import pytest
-from directories import ACCEPTED, REFUSED, OpenLdap, reason
-from ftp_clients import PASSWORD
-from portal_cluster import Client
-from processes import soon
 from revocation_sources import EXTERNAL_LOGIN_SECONDS, SOURCES, ByExternalAuth, ByPreLogin, InLdap, Node
 from revocation_ways import LOGIN, WAYS, logged_in, with_token
-from servers import ok
-from test_subsystem import etc  # noqa: F401
+from support.directories import ACCEPTED, REFUSED, OpenLdap, reason
+from support.ftp_clients import PASSWORD
+from support.portal_cluster import Client
+from support.processes import soon
+from support.servers import ok
 
 MANUAL = Path(__file__).parents[2] / "docs/revocation.md"
 ROWS = [line.strip("| ").split(" | ") for line in MANUAL.read_text().split("\n\n")[1].splitlines()[2:]]
@@ -68,7 +67,7 @@ def ldap(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory, ldap, etc):  # noqa: F811
+def node(tmp_path_factory, ldap, etc):
     yield from Node(tmp_path_factory.mktemp("node")).serve(ldap, etc)
 
 

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from ftp_cluster import FtpUser
-from processes import CommandFailed, run
-from shares import Share, fails
+from support.ftp_cluster import FtpUser
+from support.processes import CommandFailed, run
+from support.virtual_folders import Share, fails
 
 
 def patterns(path, allowed=(), denied=(), hides=False):

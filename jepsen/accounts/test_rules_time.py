@@ -8,11 +8,11 @@ from zoneinfo import ZoneInfo
 
 import paramiko
 import pytest
-from cluster import MIB, PROGRAM
-from ftp_cluster import FtpUser
-from processes import soon
-from servers import ok
-from timed_cluster import TimedCluster
+from support.cluster import MIB, PROGRAM
+from support.ftp_cluster import FtpUser
+from support.processes import soon
+from support.servers import ok
+from support.timed_cluster import TimedCluster
 
 ZONE = "Asia/Kathmandu"
 

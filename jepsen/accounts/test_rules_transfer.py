@@ -4,10 +4,10 @@ import json
 import time
 
 import pytest
-from cluster import MIB
-from processes import CommandFailed, run
-from servers import ok
-from shares import fails
+from support.cluster import MIB
+from support.processes import CommandFailed, run
+from support.servers import ok
+from support.virtual_folders import fails
 
 
 def counters(user):

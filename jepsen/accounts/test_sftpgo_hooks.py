@@ -5,9 +5,9 @@ import os
 from pathlib import Path
 
 import pytest
-from directories import PROGRAM, Hooks, ScriptedHooks
 from hook_answers import SCRIPTS, play
-from processes import Processes, free_port, run, soon
+from support.directories import PROGRAM, Hooks, ScriptedHooks
+from support.processes import Processes, free_port, run, soon
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif("SFTPGO_BIN" not in os.environ, reason="SFTPGO_BIN is not set")]
 

@@ -4,49 +4,26 @@ import json
 import os
 import pwd
 import re
-import subprocess
-import tempfile
 from pathlib import Path
 
 import paramiko
 import pytest
-from cluster import PROGRAM
-from ftp_clients import PASSWORD
-from ftp_cluster import FtpCluster, FtpUser
 from ldap_recipes import OPENLDAP, PPOLICY, ExampleLdap, RecipeNode
-from logins import ftp, openssh, reasons
-from servers import ok
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.logins import ftp, openssh, reasons
+from support.servers import ok
+from support.subsystem import sftp, subsystem
+from support.tenants import Tenant
 from test_ldap import serving
-from test_tenants import Tenant
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another system user")
 MANUAL = Path(__file__).parents[2] / "docs/subsystem.md"
 
 
 @pytest.fixture(scope="module")
-def etc():
-    """Returns a folder that every system user can read."""
-    with tempfile.TemporaryDirectory() as folder:
-        os.chmod(folder, 0o755)
-        Path(folder, "flotilla.toml").write_text(f"[subsystem]\nsocket = '{folder}/socket'\nmin_uid = 2\n")
-        yield Path(folder)
-
-
-@pytest.fixture(scope="module")
 def cluster(tmp_path_factory, etc):
     yield from FtpCluster(tmp_path_factory.mktemp("sshd")).serve(per_node={0: (etc / "flotilla.toml").read_text()})
-
-
-def subsystem(account, etc):
-    """Returns the command that sshd would start. The account cannot reach the program by its path."""
-    ids = pwd.getpwnam(account)
-    switch = f"setpriv --reuid {ids.pw_uid} --regid {ids.pw_gid} --clear-groups"
-    return f"sh -c 'exec {switch} /proc/self/fd/3 startsubsys -p -c {etc} 3<{PROGRAM} 2>/dev/null'"
-
-
-def sftp(account, etc, script):
-    line = ["sftp", "-b", "-", "-D", subsystem(account, etc)]
-    return subprocess.run(line, input=script, capture_output=True, text=True, check=False)
 
 
 def test_the_manuals_recipe_leaves_a_system_user_its_files_and_no_other_way_in(cluster, etc, tmp_path):

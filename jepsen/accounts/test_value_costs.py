@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 import requests
-from ftp_clients import PASSWORD
-from portal_cluster import PortalCluster, PortalUser
-from processes import CommandFailed
-from servers import ok
+from support.ftp_clients import PASSWORD
+from support.portal_cluster import PortalCluster, PortalUser
+from support.processes import CommandFailed
+from support.servers import ok
 
 FORM_BYTES = 60_000
 QUERY_BYTES = 9_000

@@ -6,19 +6,16 @@ import shutil
 from pathlib import Path
 
 import pytest
-from stores.conftest import aside, pytest_terminal_summary, seeded  # noqa: F401
-
-# isort: split
 from hosts import FLOTILLA, SSHD, PublicCluster, Sshd
 from machine import Machine, Server, make_accounts, make_home
-from processes import run
+from support.processes import run
 
 
 @pytest.fixture(scope="session", autouse=True)
 def namespaces():
-    """Gives the namespaces of `run.sh` their addresses and accounts."""
+    """Gives the namespaces of `pytest.sh` their addresses and accounts."""
     for kind in ["net", "mnt"]:
-        assert not Path(f"/proc/{os.getppid()}/ns/{kind}").samefile(f"/proc/self/ns/{kind}"), "start with run.sh"
+        assert not Path(f"/proc/{os.getppid()}/ns/{kind}").samefile(f"/proc/self/ns/{kind}"), "start with pytest.sh"
     run("ip", "link", "set", "lo", "up")
     for address in [FLOTILLA, SSHD]:
         run("ip", "address", "add", address, "dev", "lo")

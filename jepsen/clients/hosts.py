@@ -3,10 +3,10 @@
 import socket
 from pathlib import Path
 
-from ftp_cluster import FtpCluster, FtpUser
-from ftp_ports import FIRST_SFTP_PORT
 from machine import Server
-from processes import Processes, run, soon
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.ftp_ports import FIRST_SFTP_PORT
+from support.processes import Processes, run, soon
 
 FLOTILLA, SSHD = "192.0.2.1", "192.0.2.2"
 

@@ -7,9 +7,9 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from ftp_clients import PASSWORD
-from ftp_cluster import PASSWORD_HASH, FtpUser
-from processes import Processes, run, soon
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import PASSWORD_HASH, FtpUser
+from support.processes import Processes, run, soon
 
 HOME = Path("/run/machine")
 CONFIG = """Host *

@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from cluster import PROGRAM
-from processes import soon
+from support.cluster import PROGRAM
+from support.processes import soon
 from test_keys import update, use_rsa_key
 
 OLD = """[sftp]

@@ -5,8 +5,8 @@ import socket
 
 import paramiko
 import pytest
-from ftp_clients import PASSWORD
-from processes import soon
+from support.ftp_clients import PASSWORD
+from support.processes import soon
 from test_keys import update
 
 OFTEN = 20

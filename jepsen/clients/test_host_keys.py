@@ -4,7 +4,7 @@ import json
 import shutil
 
 import pytest
-from processes import CommandFailed, soon
+from support.processes import CommandFailed, soon
 from test_algorithms import clients
 
 

@@ -5,9 +5,9 @@ import os
 import bcrypt
 import paramiko
 import pytest
-from ftp_clients import PASSWORD
 from machine import make_key
-from servers import ok
+from support.ftp_clients import PASSWORD
+from support.servers import ok
 from test_defaults import BATCH, PPK, PUTTY, variables
 
 

@@ -5,7 +5,7 @@ import re
 
 import paramiko
 import pytest
-from ftp_clients import PASSWORD
+from support.ftp_clients import PASSWORD
 from test_defaults import PUTTY, variables
 
 NAMES = [f"invoice-{number:07}.xml" for number in range(2000)]

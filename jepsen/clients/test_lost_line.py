@@ -1,10 +1,10 @@
 """Tests that the shipped HAProxy files notice a client whose line is lost."""
 
 import pytest
-from ftp_balancer import SHIPPED, BalancedCluster
-from ftp_clients import PASSWORD
-from ftp_cluster import FtpUser
-from processes import Processes, run, soon
+from support.ftp_balancer import SHIPPED, BalancedCluster
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import FtpUser
+from support.processes import Processes, run, soon
 
 NEAR, FAR = "198.51.100.1", "198.51.100.2"
 

@@ -6,8 +6,8 @@ import random
 
 import paramiko
 import pytest
-from ftp_clients import PASSWORD
 from paramiko.common import MSG_GLOBAL_REQUEST, MSG_UNIMPLEMENTED
+from support.ftp_clients import PASSWORD
 
 
 def test_a_compressed_packet_stays_within_the_size_that_every_client_takes(flotilla):

@@ -1,11 +1,8 @@
-"""Shared fixtures: one cluster of three nodes with different settings, and its users."""
+"""Shared fixtures: one cluster of three nodes with different settings."""
 
 import pytest
-from stores.conftest import aside, pytest_terminal_summary, seeded  # noqa: F401
-
-# isort: split
-from ftp_cluster import LENIENT, LISTENERS, STRICT, FtpCluster, FtpUser
-from proxy import Proxy, answer
+from support.ftp_cluster import LENIENT, LISTENERS, STRICT, FtpCluster
+from support.proxy import Proxy, answer
 
 
 @pytest.fixture(scope="session")
@@ -29,19 +26,6 @@ def cluster(tmp_path_factory, hook):
         per_node={LENIENT: "ftp.active = true\nftp.upload_end = 'any'", STRICT: strict},
         listeners=LISTENERS | {"ipv6": {"host": "::1"}, "advertised": {"advertise": "127.0.0.9"}},
     )
-
-
-@pytest.fixture
-def user_with(cluster):
-    made = []
-    yield lambda **fields: made.append(FtpUser(cluster, cluster.files, **fields)) or made[-1]
-    for user in made:
-        user.leave()
-
-
-@pytest.fixture
-def user(user_with):
-    return user_with()
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 """Runs tnftp, Commons Net and rclone's FTP suite against a node. It needs Debian, Go and a JDK.
 
-The gate leaves this file out. To run it alone: jepsen/ftp/run.sh PROGRAM target/tmp -s suites.py
+The gate leaves this file out. To run it alone: jepsen/pytest.sh ftp PROGRAM target/tmp -s suites.py
 """
 
 import base64
@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
-from ftp_clients import PASSWORD
-from ftp_cluster import FtpCluster
-from processes import TOOLS, run
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import FtpCluster
+from support.processes import TOOLS, run
 
 RCLONE_VERSION = "v1.71.2"
 

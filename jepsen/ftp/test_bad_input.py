@@ -7,9 +7,9 @@ import socket
 from pathlib import Path
 
 import pytest
-from cluster import MIB
-from ftp_clients import PASSWORD, TIMEOUT_SECONDS, Ftp, await_reset, read_all, refused
-from ftp_cluster import LENIENT, STRICT
+from support.cluster import MIB
+from support.ftp_clients import PASSWORD, TIMEOUT_SECONDS, Ftp, await_reset, read_all, refused
+from support.ftp_cluster import LENIENT, STRICT
 
 ELSEWHERE = "127.0.0.7"
 

@@ -9,10 +9,10 @@ import ssl
 import subprocess
 
 import pytest
-from cluster import MIB
-from ftp_balancer import BALANCER, CLIENT, SHIPPED, BalancedCluster, RelayingCluster, host
-from ftp_clients import TIMEOUT_SECONDS, await_reset, read_all, refused, reset
-from processes import CommandFailed, soon
+from support.cluster import MIB
+from support.ftp_balancer import BALANCER, CLIENT, SHIPPED, BalancedCluster, RelayingCluster, host
+from support.ftp_clients import TIMEOUT_SECONDS, await_reset, read_all, refused, reset
+from support.processes import CommandFailed, soon
 
 CONTENT = os.urandom(MIB)
 

@@ -6,8 +6,8 @@ from ssl import TLSVersion
 from urllib.parse import quote
 
 import pytest
-from ftp_cluster import LENIENT
-from processes import run
+from support.ftp_cluster import LENIENT
+from support.processes import run
 
 NAMES = [" lead", "trail ", "two  words", 'a"b', "it's", "-a", "*", "q?", "[x]", "a;b=c", "a\\b", "%41", "Grüße 日本"]
 

@@ -6,8 +6,8 @@ import re
 import socket
 
 import pytest
-from cluster import MIB
-from ftp_clients import PASSWORD, Ftp, await_reset, read_all, refused, reset
+from support.cluster import MIB
+from support.ftp_clients import PASSWORD, Ftp, await_reset, read_all, refused, reset
 
 
 def test_settings_and_help(user):

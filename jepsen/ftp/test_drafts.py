@@ -5,10 +5,10 @@ import struct
 import threading
 
 import pytest
-from ftp_cluster import FtpUser
 from paramiko.sftp import CMD_EXTENDED
-from processes import CommandFailed, run, soon
-from sftp_requests import fsync, open_like_scp
+from support.ftp_cluster import FtpUser
+from support.processes import CommandFailed, run, soon
+from support.sftp_requests import fsync, open_like_scp
 
 # A version number, and then the tag, rights and id of the owner, user 1500, the group, the mask and others.
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 7, -1, 2, 5, 1500, 4, 0, -1, 16, 5, -1, 32, 0, -1)

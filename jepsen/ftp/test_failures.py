@@ -4,10 +4,10 @@ import os
 import signal
 
 import pytest
-from cluster import MIB
-from ftp_clients import await_reset, refused
-from ftp_cluster import FtpCluster
-from processes import CommandFailed, run
+from support.cluster import MIB
+from support.ftp_clients import await_reset, refused
+from support.ftp_cluster import FtpCluster
+from support.processes import CommandFailed, run
 
 
 @pytest.fixture

@@ -6,11 +6,11 @@ import json
 import select
 
 import pytest
-from cluster import MIB
-from ftp_clients import await_reset, refused, reset
-from ftp_cluster import STRICT
-from processes import run, soon
-from servers import ok
+from support.cluster import MIB
+from support.ftp_clients import await_reset, refused, reset
+from support.ftp_cluster import STRICT
+from support.processes import run, soon
+from support.servers import ok
 
 
 @pytest.mark.parametrize(

@@ -4,10 +4,10 @@ import json
 import time
 
 import pytest
-from cluster import MIB
-from ftp_clients import refused
-from ftp_cluster import STRICT
-from processes import CommandFailed, soon
+from support.cluster import MIB
+from support.ftp_clients import refused
+from support.ftp_cluster import STRICT
+from support.processes import CommandFailed, soon
 
 
 def test_one_quota_holds_across_protocols_and_nodes(user_with, tmp_path):

@@ -6,9 +6,9 @@ import socket
 import sqlite3
 
 import pytest
-from ftp_clients import TIMEOUT_SECONDS, read_all, refused
-from ftp_cluster import LENIENT, STRICT
-from processes import soon
+from support.ftp_clients import TIMEOUT_SECONDS, read_all, refused
+from support.ftp_cluster import LENIENT, STRICT
+from support.processes import soon
 
 UNIX, NETWORK = b"a,b\n\n1,2\n", b"a,b\r\n\r\n1,2\r\n"
 

@@ -9,10 +9,10 @@ import os
 import subprocess
 
 import pytest
-from ftp_clients import refused, reset
-from ftp_cluster import FtpCluster, FtpUser
-from processes import CommandFailed, run, soon
-from servers import ok
+from support.ftp_clients import refused, reset
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.processes import CommandFailed, run, soon
+from support.servers import ok
 
 NEW = os.urandom(300_000)
 OLD = {"shorter": os.urandom(200_000), "equal": os.urandom(300_000), "longer": os.urandom(400_000)}

@@ -5,10 +5,10 @@ import socket
 
 import paramiko
 import pytest
-from ftp_clients import PASSWORD, TIMEOUT_SECONDS, Ftp, await_reset, refused
-from ftp_cluster import STRICT
-from processes import soon
-from servers import ok
+from support.ftp_clients import PASSWORD, TIMEOUT_SECONDS, Ftp, await_reset, refused
+from support.ftp_cluster import STRICT
+from support.processes import soon
+from support.servers import ok
 
 
 def test_one_session_limit_holds_across_protocols_and_nodes(user_with):

@@ -6,9 +6,9 @@ import signal
 import ssl
 
 import pytest
-from ftp_clients import PASSWORD, Ftp, refused
-from ftp_cluster import STRICT, make_certificate
-from processes import run, soon
+from support.ftp_clients import PASSWORD, Ftp, refused
+from support.ftp_cluster import STRICT, make_certificate
+from support.processes import run, soon
 
 
 def test_required_tls_refuses_a_plain_login_and_plain_data(cluster, user):

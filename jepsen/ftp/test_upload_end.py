@@ -5,10 +5,10 @@ import ssl
 import subprocess
 
 import pytest
-from cluster import MIB
-from ftp_clients import refused, reset
-from ftp_cluster import LENIENT, STRICT
-from processes import CommandFailed, soon
+from support.cluster import MIB
+from support.ftp_clients import refused, reset
+from support.ftp_cluster import LENIENT, STRICT
+from support.processes import CommandFailed, soon
 
 
 def send_close_notify(ftp, data):

@@ -74,7 +74,7 @@ pkg_sftp() {
 
 # tnftp, Commons Net and rclone use a node of their own.
 ftp() {
-  "$jepsen/ftp/run.sh" "$flotilla" "$tools" --capture no suites.py
+  "$jepsen/pytest.sh" ftp "$flotilla" "$tools" --capture no suites.py
 }
 
 for suite in ${@:-openssh paramiko pkg_sftp ftp}; do ("$suite"); done

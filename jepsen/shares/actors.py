@@ -9,11 +9,11 @@ import subprocess
 import tempfile
 
 import paramiko
-from cluster import Client
 from deployment import DIRECT_PORT
 from file_server import OFFICE
 from machines import KEY, SSH_OPTIONS
-from processes import CommandFailed
+from support.cluster import Client
+from support.processes import CommandFailed
 
 SINGLE_NODE = ("10.0.0.4", DIRECT_PORT)
 BROKEN = (OSError, EOFError, paramiko.SSHException, paramiko.SFTPError)

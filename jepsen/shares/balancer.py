@@ -6,7 +6,7 @@ import socket
 
 from deployment import DEPLOY, SLOWDOWN
 from machines import BED
-from processes import Processes, soon
+from support.processes import Processes, soon
 
 CONTROL = ("127.0.0.1", 9999)
 

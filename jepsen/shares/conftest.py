@@ -6,10 +6,10 @@ import time
 
 import pytest
 from balancer import BALANCER
-from cluster import Client
 from deployment import Deployment
 from file_server import MOUNTS
 from machines import BED
+from support.cluster import Client
 
 SEED = int(os.environ.get("FLOTILLA_SEED", time.time()))
 

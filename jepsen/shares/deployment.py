@@ -8,10 +8,10 @@ import uuid
 from pathlib import Path
 
 import requests
-from cluster import PROGRAM
 from file_server import MOUNTS, SHARE, FileServer
 from machines import BED, KEY, PROGRAMS_DISK, Machine, each
-from processes import TOOLS, run, soon
+from support.cluster import PROGRAM
+from support.processes import TOOLS, run, soon
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 CONFIG = "/etc/flotilla/flotilla.toml"

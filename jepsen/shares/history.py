@@ -7,7 +7,7 @@ import uuid
 from actors import Lost, Refused
 from checker import Operation, Outcome, check_files
 from machines import BED, each
-from processes import soon
+from support.processes import soon
 
 FILE_BYTES = 8192
 

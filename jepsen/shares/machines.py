@@ -1,4 +1,4 @@
-"""Debian machines in qemu, each with its own kernel and systemd, on the bridge that `run.sh` makes."""
+"""Debian machines in qemu, each with its own kernel and systemd, on the bridge that `bed.sh` makes."""
 
 import contextlib
 import os
@@ -9,7 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from processes import CommandFailed, run, soon
+from support.processes import CommandFailed, run, soon
 
 IMAGE = Path(os.environ["SHARES_IMAGE"])
 BED = Path(os.environ["SHARES_BED"])

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from actors import Office, OpenSsh, log_in
 from file_server import OFFICE, SERVICE, SHARE
-from processes import CommandFailed, soon
+from support.processes import CommandFailed, soon
 
 pytestmark = pytest.mark.parametrize("kind", ["nfs4", "nfs3"])
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 from actors import log_in
-from processes import soon
+from support.processes import soon
 
 
 def named_options(bed):

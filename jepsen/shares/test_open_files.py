@@ -7,7 +7,7 @@ from actors import Paramiko, log_in
 from checker import Outcome
 from file_server import SERVICE, SHARE
 from history import assert_explained, perform
-from processes import soon
+from support.processes import soon
 
 # Each change, and the names that it leaves of `pay` and `other`.
 CHANGES = {

@@ -3,7 +3,7 @@
 import pytest
 from actors import log_in
 from file_server import SERVICE
-from sftp_requests import fsync, open_like_scp
+from support.sftp_requests import fsync, open_like_scp
 
 pytestmark = pytest.mark.parametrize("kind", ["nfs4", "nfs3", "smb"])
 

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from actors import OpenSsh, Paramiko, Refused, log_in
 from file_server import OFFICE, SERVICE, SHARE
-from processes import soon
+from support.processes import soon
 
 MARKER = ".flotilla/marker"
 # A node renews the marker's times at this age.

@@ -10,7 +10,7 @@ import pytest
 from balancer import BALANCER
 from checker import Outcome, check_quota
 from history import acknowledged, assert_explained
-from processes import soon
+from support.processes import soon
 from workload import QUOTA_BYTES, QUOTA_FILES, VERBS, OfficeTeam, QuotaTeam
 
 ROUNDS = int(os.environ.get("FLOTILLA_ROUNDS", "10"))

@@ -7,7 +7,7 @@ from actors import Office, OpenSsh, Paramiko
 from balancer import BALANCER
 from checker import Outcome
 from history import FILE_BYTES, perform, race
-from processes import soon
+from support.processes import soon
 
 VERBS = ["upload", "rename", "posix_rename", "remove"]
 QUOTA_FILES = 6

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster import MIB, User
-from processes import run
-from servers import ok
+from support.cluster import MIB, User
+from support.processes import run
+from support.servers import ok
 
 SETS = {"large": (1, 1024 * MIB), "small": (2000, 1024)}
 

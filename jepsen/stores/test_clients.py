@@ -6,8 +6,8 @@ import subprocess
 import paramiko
 import pytest
 
-from cluster import MIB
-from processes import run
+from support.cluster import MIB
+from support.processes import run
 
 
 def remote(user):

@@ -6,8 +6,8 @@ from pathlib import Path
 import paramiko
 import pytest
 
-from cluster import MIB, Client
-from processes import soon
+from support.cluster import MIB, Client
+from support.processes import soon
 
 PAGE = Path(__file__).parents[2] / "docs/object-storage.md"
 OLD, LARGE = b"0123456789" * 10, os.urandom(17 * MIB + 1)

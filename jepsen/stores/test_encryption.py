@@ -8,9 +8,9 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from cluster import MIB, PASSPHRASE, PROGRAM, User
-from processes import CommandFailed, run, soon
-from servers import ok, plain
+from support.cluster import MIB, PASSPHRASE, PROGRAM, User
+from support.processes import CommandFailed, run, soon
+from support.servers import ok, plain
 
 TEXT = b"what a partner sends " * 10_000
 

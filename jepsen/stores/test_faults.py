@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from cluster import MIB, PROGRAM, STORES, User
-from processes import run, soon
-from proxy import Hold, Proxy, Request, answer, lose_answer, reset
+from support.cluster import MIB, PROGRAM, STORES, User
+from support.processes import run, soon
+from support.proxy import Hold, Proxy, Request, answer, lose_answer, reset
 
 pytestmark = pytest.mark.long
 

@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 import pytest
-from cluster import MIB
-from ftp_clients import read_all, reset
-from ftp_cluster import FtpUser
-from proxy import Request, answer
+from support.cluster import MIB
+from support.ftp_clients import read_all, reset
+from support.ftp_cluster import FtpUser
+from support.proxy import Request, answer
 
 PART = 5 * MIB
 LARGE = os.urandom(PART + 70_001)

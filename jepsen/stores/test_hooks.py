@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster import MIB, PROGRAM, Cluster
-from processes import run, soon
-from proxy import Proxy, answer
+from support.cluster import MIB, PROGRAM, Cluster
+from support.processes import run, soon
+from support.proxy import Proxy, answer
 
 HOOK = Proxy(None)
 

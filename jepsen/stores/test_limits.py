@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from cluster import MIB, User
+from support.cluster import MIB, User
 
 
 def test_a_full_quota_takes_replacements_and_renames_and_no_byte_more(store, user_on):

@@ -9,10 +9,10 @@ import time
 import paramiko
 import pytest
 
-from cluster import MIB, STORES, User
-from processes import CommandFailed, soon
-from proxy import Hold, answer
-from servers import ok
+from support.cluster import MIB, STORES, User
+from support.processes import CommandFailed, soon
+from support.proxy import Hold, answer
+from support.servers import ok
 
 TREE = {"empty": b"", "a/small": b"x" * 1000, "a/b/zoë 漢": os.urandom(70_000), "large": os.urandom(9 * MIB)}
 SIZES = {name: len(data) for name, data in TREE.items()}

@@ -6,8 +6,8 @@ import subprocess
 import paramiko
 import pytest
 
-from cluster import User
-from processes import CommandFailed, run, soon
+from support.cluster import User
+from support.processes import CommandFailed, run, soon
 
 
 @pytest.mark.parametrize("name, commit", [("swift", r"PUT \S*/{}\?multipart"), ("tahoe", r"POST .*to_name={}$")])

@@ -5,10 +5,10 @@ import os
 import zipfile
 
 import pytest
-from cluster import MIB
-from portal_cluster import Client, PortalCluster, PortalUser, hidden_fields, sha256
-from processes import soon
-from servers import ok
+from support.cluster import MIB
+from support.portal_cluster import Client, PortalCluster, PortalUser, hidden_fields, sha256
+from support.processes import soon
+from support.servers import ok
 
 DATA = os.urandom(6 * MIB)
 

@@ -4,10 +4,10 @@ import subprocess
 
 import pytest
 
-from cluster import MIB, User
-from processes import run, soon
-from servers import ok
-from sftp_requests import open_like_scp
+from support.cluster import MIB, User
+from support.processes import run, soon
+from support.servers import ok
+from support.sftp_requests import open_like_scp
 
 
 def lftp(user, script, node=0):

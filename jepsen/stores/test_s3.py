@@ -12,10 +12,10 @@ import botocore.awsrequest
 import botocore.credentials
 import pytest
 
-from cluster import MIB, NO_CLOUD, User
-from processes import CommandFailed, run, soon
-from proxy import Proxy, answer
-from servers import plain
+from support.cluster import MIB, NO_CLOUD, User
+from support.processes import CommandFailed, run, soon
+from support.proxy import Proxy, answer
+from support.servers import plain
 
 
 def without(s3, *dropped):

@@ -4,10 +4,10 @@ import time
 
 import pytest
 
-from cluster import Cluster, User
-from processes import soon
-from proxy import answer
-from servers import ok
+from support.cluster import Cluster, User
+from support.processes import soon
+from support.proxy import answer
+from support.servers import ok
 
 NAMES = "abcdef"
 

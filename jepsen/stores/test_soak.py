@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from cluster import MIB, STORES, User
-from processes import run
+from support.cluster import MIB, STORES, User
+from support.processes import run
 from test_resume import lftp, sessions
 
 SECONDS = int(os.environ.get("FLOTILLA_SOAK_SECONDS", 60))

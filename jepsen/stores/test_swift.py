@@ -8,10 +8,10 @@ import paramiko
 import pytest
 import requests
 
-from cluster import Client
-from processes import TOOLS, Processes, free_port, run, soon
-from proxy import Proxy, answer
-from servers import Swift, ok
+from support.cluster import Client
+from support.processes import TOOLS, Processes, free_port, run, soon
+from support.proxy import Proxy, answer
+from support.servers import Swift, ok
 
 
 @pytest.mark.parametrize("hides", [True, False])

@@ -11,10 +11,10 @@ import requests
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from cluster import PROGRAM, User
-from processes import CommandFailed, run
-from proxy import Proxy, answer
-from servers import ok, plain
+from support.cluster import PROGRAM, User
+from support.processes import CommandFailed, run
+from support.proxy import Proxy, answer
+from support.servers import ok, plain
 
 
 def boxed(secret, username):

@@ -1,15 +1,15 @@
-"""Shared fixtures: the nodes, S3 and the reference."""
+"""Shared fixtures: the nodes and the reference."""
 
 import pytest
-from stores.conftest import s3, shared  # noqa: F401
-
-# isort: split
 from judge import judge
-from portal_cluster import PortalCluster
 from reference import Reference
 from runner import run_all
+from support.portal_cluster import PortalCluster
 
-cluster = shared(PortalCluster)
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory):
+    yield from PortalCluster(tmp_path_factory.mktemp("cluster")).serve()
 
 
 @pytest.fixture(scope="session")

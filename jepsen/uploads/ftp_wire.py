@@ -10,8 +10,8 @@ import socket
 import threading
 from typing import Any
 
-from ftp_clients import reset
 from steps import Answer, Step
+from support.ftp_clients import reset
 
 # A node has ten passive ports for all clients of one address.
 PASSIVE_PORTS = threading.Semaphore(8)

@@ -4,13 +4,13 @@
 from pathlib import PurePath
 from typing import Any
 
-from cluster import PASSPHRASE
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from reference import read_tree
-from servers import ok
 from steps import Case, Tree, user_of
+from support.cluster import PASSPHRASE
+from support.servers import ok
 
 SEALED_BLOCK_BYTES = 65536 + 16
 

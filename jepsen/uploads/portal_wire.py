@@ -8,8 +8,8 @@ from pathlib import PurePosixPath
 from typing import Any
 
 import requests
-from portal_cluster import hidden_fields
 from steps import Answer, Step
+from support.portal_cluster import hidden_fields
 
 
 class PortalWire:

@@ -8,10 +8,10 @@ import socket
 import subprocess
 from pathlib import Path
 
-from ftp_clients import Ftp, Listener
 from ftp_wire import FtpWire
 from sftp_wire import SftpWire
 from steps import Answer, Step, Tree, is_ftp
+from support.ftp_clients import Ftp, Listener
 
 VSFTPD = """listen=NO run_as_launching_user=YES anonymous_enable=YES write_enable=YES anon_upload_enable=YES
     anon_other_write_enable=YES anon_world_readable_only=NO lock_upload_files=NO seccomp_sandbox=NO

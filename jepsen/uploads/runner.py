@@ -14,12 +14,12 @@ import paramiko
 import requests
 from ftp_wire import FtpWire
 from homes import Home
-from portal_cluster import Browser
 from portal_wire import PortalWire
-from processes import soon
-from servers import ok
 from sftp_wire import SftpWire
 from steps import KILLED_NODE, NEXT, NODES, PORTAL, Answer, Case, Event, Step, is_ftp, user_of
+from support.portal_cluster import Browser
+from support.processes import soon
+from support.servers import ok
 
 # A node keeps an upload that has run for a second. No verdict depends on whether it did.
 PAUSE_SECONDS = 1.4

@@ -1,14 +1,9 @@
 #!/usr/bin/env bash
-# run.sh PROGRAM TOOLS [pytest's arguments]: tests nodes on real NFS and SMB, in virtual machines. See README.md.
-# run.sh checker TOOLS: tests only the checker, which needs no machine.
-# run.sh off TOOLS: removes the machines that KEEP=1 has left.
+# bed.sh TOOLS COMMAND...: runs a command in the network of the virtual machines. See README.md.
+# bed.sh TOOLS off: removes the machines that KEEP=1 has left.
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
-# shellcheck source=jepsen/stores/venv.sh
-. "$here/../stores/venv.sh" "$2"
-# No test gets a second run.
-pytest=("$TOOLS/stores/bin/pytest" -c "$here/../stores/pytest.ini" --rootdir "$here" -o addopts= -rfEs -p no:cacheprovider --tb short)
-[ "$1" != checker ] || exec "${pytest[@]}" --quiet --noconftest "$here/test_checker.py"
+TOOLS=$(realpath "$1")
 
 [ "$(id -u)" = 0 ] || { echo "the tests of shares need root" >&2; exit 1; }
 export SHARES_IMAGE=${XDG_CACHE_HOME:-$HOME/.cache}/flotilla-shares SHARES_BED=$TOOLS/shares${BED:+-$BED}
@@ -25,10 +20,8 @@ switch_off() {
   fi
   rm -f "$SHARES_BED"/*.{disk,pid,ssh}
 }
-[ "$1" != off ] || { switch_off; exit; }
+[ "$2" != off ] || { switch_off; exit; }
 
-FLOTILLA_BIN=$(realpath "$1")
-export FLOTILLA_BIN
 "$here/image.sh" "$SHARES_IMAGE"
 if [ -n "${KEEP:-}" ]; then trap 'signal_all STOP' EXIT; else trap switch_off EXIT; fi
 
@@ -44,5 +37,4 @@ address add 10.0.0.10/24 dev lan
 NETWORK
 fi
 signal_all CONT
-cd "$here"
-ip netns exec "$network" "${pytest[@]}" --verbose --timeout 1200 "${@:3}" 9>&-
+ip netns exec "$network" "${@:2}" 9>&-

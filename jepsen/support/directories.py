@@ -10,9 +10,9 @@ from collections import defaultdict
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
-from ftp_clients import PASSWORD, Ftp
-from ftp_cluster import FtpCluster, make_certificate
-from processes import Processes, free_port, run, soon
+from support.ftp_clients import PASSWORD, Ftp
+from support.ftp_cluster import FtpCluster, make_certificate
+from support.processes import Processes, free_port, run, soon
 
 SLAPD = """include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema

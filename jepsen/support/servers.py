@@ -10,7 +10,7 @@ import uuid
 import boto3
 import requests
 
-from processes import TOOLS, Processes, free_port, run, soon
+from support.processes import TOOLS, Processes, free_port, run, soon
 
 
 def plain(secret):

@@ -13,10 +13,10 @@ import uuid
 import paramiko
 import requests
 
-from ftp_ports import Ports
-from processes import Processes, run, soon
-from proxy import Proxy
-from servers import Folder, ok, plain
+from support.ftp_ports import Ports
+from support.processes import Processes, run, soon
+from support.proxy import Proxy
+from support.servers import Folder, ok, plain
 
 MIB = 1 << 20
 PROGRAM = os.environ["FLOTILLA_BIN"]

@@ -1,10 +1,11 @@
 """A virtual folder on any storage, and what the tests of folders share."""
 
 import pytest
-from cluster import User
-from ftp_cluster import FtpUser
-from processes import soon
-from servers import ok
+
+from support.cluster import User
+from support.ftp_cluster import FtpUser
+from support.processes import soon
+from support.servers import ok
 
 STORAGES = ["files", "vault", "s3", "swift", "tahoe"]
 

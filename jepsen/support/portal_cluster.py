@@ -10,9 +10,10 @@ import ssl
 from base64 import b64encode
 
 import requests
-from ftp_clients import PASSWORD
-from ftp_cluster import FtpCluster, FtpUser
-from processes import run, soon
+
+from support.ftp_clients import PASSWORD
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.processes import run, soon
 
 
 def sha256(data):

@@ -4,8 +4,8 @@ import math
 import time
 from pathlib import Path
 
-from cluster import PROGRAM
-from ftp_cluster import FtpCluster
+from support.cluster import PROGRAM
+from support.ftp_cluster import FtpCluster
 
 
 class TimedCluster(FtpCluster):

@@ -1,8 +1,9 @@
 """The fixtures of the portal's tests. The last node has a hook, bans quickly, and records all checksums."""
 
 import pytest
-from portal_cluster import PortalCluster, PortalUser
-from proxy import Proxy, answer
+
+from support.portal_cluster import PortalCluster, PortalUser
+from support.proxy import Proxy, answer
 
 STRICT = 2
 

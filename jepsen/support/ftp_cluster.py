@@ -8,11 +8,12 @@ import time
 from pathlib import Path
 
 import bcrypt
-from cluster import Cluster, User
-from ftp_clients import PASSWORD, Listener
-from ftp_ports import Ports
-from processes import run, soon
-from servers import ok
+
+from support.cluster import Cluster, User
+from support.ftp_clients import PASSWORD, Listener
+from support.ftp_ports import Ports
+from support.processes import run, soon
+from support.servers import ok
 
 LISTENERS = {tls: {"tls": tls} for tls in ["required", "implicit", "optional", "off"]}
 # The nodes of the shared cluster whose settings are not the defaults.

@@ -7,7 +7,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from ftp_ports import Ports
+from support.ftp_ports import Ports
 
 TOOLS = Path(os.environ["TOOLS"])
 # Below the kernel's ephemeral port range.

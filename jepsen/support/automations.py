@@ -9,9 +9,10 @@ import uuid
 
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
-from ftp_cluster import make_certificate
-from processes import soon
-from proxy import Proxy
+
+from support.ftp_cluster import make_certificate
+from support.processes import soon
+from support.proxy import Proxy
 
 MAIL_PASSWORD = "the mail password"
 

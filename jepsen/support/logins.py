@@ -11,10 +11,11 @@ import paramiko
 import requests
 from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
-from ftp_clients import PASSWORD, Ftp
-from ftp_cluster import PASSWORD_HASH
-from processes import run
-from servers import ok
+
+from support.ftp_clients import PASSWORD, Ftp
+from support.ftp_cluster import PASSWORD_HASH
+from support.processes import run
+from support.servers import ok
 
 TWO_STEPS = ["publickey", "password", "keyboard-interactive"]
 CUT = (OSError, EOFError, paramiko.SSHException)

@@ -8,9 +8,9 @@ import signal
 import socket
 from pathlib import Path
 
-from ftp_clients import Listener, read_all
-from ftp_cluster import FtpCluster
-from processes import soon
+from support.ftp_clients import Listener, read_all
+from support.ftp_cluster import FtpCluster
+from support.processes import soon
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy/haproxy"
 SHIPPED = (DEPLOY / "haproxy.cfg").read_text() + (DEPLOY / "ftp.cfg").read_text()

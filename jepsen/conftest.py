@@ -1,0 +1,88 @@
+"""The fixtures of all pytest suites. Each server starts when a test first needs it."""
+
+import os
+import random
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+pytest.register_assert_rewrite("support")
+from support.ftp_cluster import FtpCluster, FtpUser
+from support.servers import Seaweed, Swift, Tahoe, ok
+
+REPORTS = Path(os.environ.get("FLOTILLA_TEST_REPORTS", Path(__file__).resolve().parents[1] / "target/test-reports"))
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Records the tests that passed only on their second run, for .ci/flaky. Shows the first failure of the others."""
+    stats = terminalreporter.stats
+    failed = {report.nodeid for report in stats.get("failed", []) + stats.get("error", [])}
+    for report in stats.get("rerun", []):
+        if report.nodeid not in failed:
+            REPORTS.mkdir(parents=True, exist_ok=True)
+            (REPORTS / f"{report.nodeid.replace('/', '-')}.flaky").write_text(report.longreprtext)
+            terminalreporter.line(f"FLAKY {report.nodeid}")
+        else:
+            terminalreporter.section(f"the first run of {report.nodeid}", sep="_")
+            terminalreporter.line(report.longreprtext)
+
+
+@pytest.fixture(autouse=True)
+def seeded():
+    random.seed(os.environ.get("FLOTILLA_SEED", "1"))
+
+
+def shared(kind):
+    @pytest.fixture(scope="session")
+    def server(tmp_path_factory):
+        yield from kind(tmp_path_factory.mktemp(kind.__name__)).serve()
+
+    return server
+
+
+s3 = shared(Seaweed)
+swift = shared(Swift)
+tahoe = shared(Tahoe)
+cluster = shared(FtpCluster)
+
+
+@pytest.fixture
+def user_with(cluster):
+    made = []
+    yield lambda **fields: made.append(FtpUser(cluster, cluster.files, **fields)) or made[-1]
+    for user in made:
+        user.leave()
+
+
+@pytest.fixture
+def user(user_with):
+    return user_with()
+
+
+@pytest.fixture
+def create(request):
+    """Creates a group, folder or role with a new name, and returns the name: `create("groups", user_settings=…)`."""
+    nodes = request.getfixturevalue("cluster")
+
+    def create(kind, **fields):
+        return ok(nodes.rest("POST", kind, {"name": nodes.record()["username"]} | fields)).json()["name"]
+
+    return create
+
+
+@pytest.fixture
+def aside():
+    pool = ThreadPoolExecutor(32)
+    yield pool.submit
+    pool.shutdown(wait=False)
+
+
+@pytest.fixture(scope="module")
+def etc():
+    """Returns a folder that every system user can read."""
+    with tempfile.TemporaryDirectory() as folder:
+        os.chmod(folder, 0o755)
+        Path(folder, "flotilla.toml").write_text(f"[subsystem]\nsocket = '{folder}/socket'\nmin_uid = 2\n")
+        yield Path(folder)

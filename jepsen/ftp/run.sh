@@ -1,9 +1,0 @@
-#!/usr/bin/env bash
-# run.sh PROGRAM TOOLS [pytest's arguments]: tests FTP on real nodes. Installs missing tools under TOOLS.
-set -euo pipefail
-# shellcheck source=jepsen/stores/venv.sh
-. "$(dirname "$0")/../stores/venv.sh" "$2"
-FLOTILLA_BIN=$(realpath "$1")
-export FLOTILLA_BIN
-cd "$(dirname "$0")"
-exec "$TOOLS/stores/bin/pytest" -c ../stores/pytest.ini --rootdir . --quiet -rfEs -p no:cacheprovider --tb short --timeout 200 --maxfail 10 "${@:3}"

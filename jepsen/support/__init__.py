@@ -1,0 +1,1 @@
+"""The clusters, servers and clients that several pytest suites use. No module here imports a suite."""
