@@ -1,4 +1,4 @@
-//! Tests what SFTPGo's records become. `jepsen/accounts/test_import_paths.py` loads them into real nodes.
+//! Tests what SFTPGo's records become. `jepsen/imports/test_import_paths.py` loads them into real nodes.
 
 #![allow(clippy::unwrap_used)]
 
