@@ -20,6 +20,7 @@ use anyhow::{Context, Result};
 use durable::{Change, Inner};
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
+use rustix::process::{getegid, geteuid};
 
 pub type Ino = u64;
 /// The entries of a folder.
@@ -101,13 +102,14 @@ pub struct Disk {
 type DiskResult<T> = std::result::Result<T, Error>;
 
 impl Disk {
-    /// Creates a disk with an empty root folder.
+    /// Creates a disk with an empty root folder. This process's user owns it, because the kernel checks the permissions
+    /// of a mount.
     pub fn new() -> Disk {
         let disk = Disk::default();
         let root = Node {
             body: Body::Folder(BTreeMap::new()),
             mode: 0o040_700,
-            owner: (0, 0),
+            owner: (geteuid().as_raw(), getegid().as_raw()),
             changed: SystemTime::now(),
             accessed: None,
         };
