@@ -375,10 +375,13 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
 /// documentation's examples rely on these variables.
 fn write_shell_settings(arguments: &DevArgs, binary: &Path, dir: &Path) -> Result<()> {
     let programs = binary.parent().context("a program lies in a folder")?;
+    // With all addresses, admin commands go on working after a node is killed.
+    let endpoints = (1..=arguments.nodes).map(|node| format!("http://127.0.0.1:{}", arguments.ports(node).admin));
+
     let text = format!(
-        "export PATH={}:\"$PATH\" FLOTILLA_ENDPOINT=http://127.0.0.1:{} FLOTILLA_TOKEN=\"$(cat {})\"\n",
+        "export PATH={}:\"$PATH\" FLOTILLA_ENDPOINT={} FLOTILLA_TOKEN=\"$(cat {})\"\n",
         quoted(programs),
-        arguments.ports(1).admin,
+        Vec::from_iter(endpoints).join(","),
         quoted(&dir.join("admin.token")),
     );
     Ok(std::fs::write(dir.join(SHELL_ENV_FILE), text)?)

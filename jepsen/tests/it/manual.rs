@@ -111,7 +111,12 @@ async fn the_probe_prints_what_the_manual_shows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_readme_shows_a_limit_that_holds_when_a_node_dies() {
-    check_transcript_on_three_nodes("README.md", 6).await;
+    let lab = Lab::start_with(3, &["--portal"]).await.unwrap();
+    check_transcript_on(&lab, "README.md", 6).await;
+
+    // The example has killed node 1, so another node must answer the reader's next commands.
+    assert!(shell(&lab, "flotilla cluster status").await.contains("node2"));
+    assert!(shell(&lab, "flotilla user update demo --max-sessions 2").await.contains("user demo is updated"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
