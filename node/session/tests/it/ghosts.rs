@@ -285,12 +285,14 @@ async fn a_session_that_is_closing_already_is_waited_for() {
     let first = house.session("demo").await;
     let job = first.session().connection().job();
     drop(first);
-    let release = tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_secs(4)).await;
-        drop(job);
-    });
-    house.session("demo").await;
-    release.await.unwrap();
+
+    let mut login = std::pin::pin!(house.session("demo"));
+    let early = tokio::time::timeout(Duration::from_secs(4), &mut login).await;
+    assert!(early.is_err(), "broken promise P1: the login was admitted while the closing session still worked");
+
+    drop(job);
+    let _second = login.await;
+    assert_eq!(house.slots("demo"), 1);
 }
 
 #[tokio::test(start_paused = true)]
