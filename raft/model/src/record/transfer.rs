@@ -103,21 +103,3 @@ fn month_of(wall: WallTime) -> u64 {
     let day = in_century % DAYS_IN_4_YEARS / 4;
     year * 12 + (5 * day + 2) / 153 + 2 - 1970 * 12
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_month_of_500_years_starts_at_its_first_midnight() {
-        let mut start = 0;
-        for month in 0..6_000_u64 {
-            let year = 1970 + month / 12;
-            let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-            let days = [31, 28 + u64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month as usize % 12];
-            let end = start + days * 86_400_000;
-            assert_eq!([start, end - 1].map(|ms| month_of(WallTime(ms))), [month; 2]);
-            start = end;
-        }
-    }
-}

@@ -148,3 +148,20 @@ fn counters_and_runs_are_closed_to_other_tenants_and_end_with_their_user() {
     world.create("ann", spec("ann"));
     assert_eq!((used(&world), world.state.open_retention_runs().count()), (0, 0));
 }
+
+#[test]
+fn each_month_of_500_years_starts_at_its_first_midnight() {
+    let world = world(true);
+    let user = world.state.user(&name("ann")).unwrap();
+    let month_of = |wall| world.state.transfer_usage(user, wall).month;
+
+    let mut start = 0;
+    for month in 0..6_000_u64 {
+        let year = 1970 + month / 12;
+        let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+        let days = [31, 28 + u64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month as usize % 12];
+        let end = start + days * 86_400_000;
+        assert_eq!([start, end - 1].map(|ms| month_of(WallTime(ms))), [month; 2]);
+        start = end;
+    }
+}

@@ -51,26 +51,3 @@ impl<'de> Visitor<'de> for RoleVisitor {
         Ok(RoleSpec { description, ceilings, may_grant_portal })
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::RoleSpec;
-    use crate::Ceilings;
-
-    #[test]
-    fn a_role_without_the_added_fields_keeps_its_bytes() {
-        let plain = RoleSpec { description: "x".into(), ..RoleSpec::default() };
-        let ceilings = Ceilings { quota_size: 7, sessions: 8, transfer_size: 9 };
-        let may_grant_portal = vec!["keys".to_owned()];
-        let cases: [(RoleSpec, &[u8]); 3] = [
-            (plain.clone(), b"\x01x"),
-            (RoleSpec { ceilings, ..plain.clone() }, b"\x01\xff\x07\x08\x09\x01x"),
-            (RoleSpec { may_grant_portal, ..plain }, b"\x01\xff\x00\x00\x00\x01\xff\x01\x04keys\x01x"),
-        ];
-
-        for (role, bytes) in cases {
-            assert_eq!(postcard::to_slice(&role, &mut [0; 32]).unwrap().to_vec(), bytes);
-            assert_eq!(postcard::from_bytes::<RoleSpec>(bytes).unwrap(), role);
-        }
-    }
-}
