@@ -87,7 +87,6 @@ test:            ## every crate's quick tests, and the main job with real client
 	@.ci/clients "$(CLIENTS)"
 	@.ci/nextest --version >/dev/null
 	$(CARGO) test --workspace --locked --profile $(TEST_PROFILE) --no-run
-	@said=$$($(CARGO) test --workspace --exclude flotilla-russh --locked --profile $(TEST_PROFILE) --quiet --doc) || { echo "$$said"; exit 1; }
 	@rm -rf target/test-reports $(TEST_REPORT)
 	@PATH="$$PATH:$(CLIENTS)/bin" FLOTILLA_MAY_SKIP=1 \
 	  $(NEXTEST) --cargo-profile $(TEST_PROFILE) --profile quick --status-level pass --filterset 'not ($(SLOW))'; passed=$$?; \

@@ -78,7 +78,7 @@ fn dependencies(manifest: &toml::Table, tables: &[&str]) -> Vec<(String, toml::V
         .collect()
 }
 
-fn manifest(folder: &str) -> toml::Table {
+pub(crate) fn manifest(folder: &str) -> toml::Table {
     std::fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap().parse().unwrap()
 }
 
@@ -274,6 +274,20 @@ fn a_library_that_builds_no_unit_tests_has_none() {
     }
 
     assert!(checked > 0, "no library sets `test = false`");
+}
+
+/// `make test` does not start rustdoc, so it would not run an example in a comment.
+#[test]
+fn no_comment_holds_a_doc_test() {
+    for file in all_sources() {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let comments = text.lines().filter_map(|line| line.trim_start().strip_prefix("//"));
+        let fences = comments.filter_map(|comment| comment.split_once("```"));
+
+        for (_, language) in fences.step_by(2) {
+            assert_eq!(language, "text", "{} has an example that never runs: make it a test", file.display());
+        }
+    }
 }
 
 /// Every test that `TESTING.md` names must exist. An identifier in backticks counts as a test name if it has at least
