@@ -1,54 +1,126 @@
-//! Checks that the last table of `docs/logs.md` matches the log calls in the code.
+//! Checks that the last table of `docs/logs.md` has a row for each log call in the code.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use crate::tidy::{all_sources, root};
+use crate::tidy::{all_sources, manifest, root};
 
 const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
-const HEAD: &str = "| field | value | level | message |\n|---|---|---|---|\n";
+const HEAD: &str = "| level | `sender` | `event` | message |\n|---|---|---|---|\n";
 
-/// Returns a `(preceding code, literal)` pair for each string literal among a log macro's arguments. `call` is the
-/// source text after the macro's opening parenthesis.
-fn literals(call: &str) -> Vec<(&str, &str)> {
-    let (mut pieces, mut depth, mut found) = (call.split('"'), 1, Vec::new());
-    while let (Some(code), Some(text)) = (pieces.next(), pieces.next()) {
-        for c in code.chars() {
-            depth += i32::from(c == '(') - i32::from(c == ')');
-            if depth == 0 {
-                return found;
+/// What the lines without a fixed message mean, by their event or else their sender.
+const MEANINGS: [(&str, &str); 17] = [
+    ("drain_asked", "The node `by` has asked this node to drain."),
+    ("httpd", "An admin request has ended, in the format of SFTPGo 0.9."),
+    ("leader_known", "This node has learned who the leader is."),
+    ("lease_expiring", "The leader ends the lease of `node`, which has not renewed it."),
+    ("lease_gained", "This node has a lease, so it may serve sessions."),
+    ("lease_lost", "This node has lost its lease, and ends its sessions."),
+    ("log_moved", "The Raft log has moved into a new store file."),
+    ("membership_step", "The leader changes the cluster's members."),
+    ("membership_step_failed", "A change of the cluster's members has failed."),
+    ("panic", "The program has met a bug. The message names the place."),
+    ("peer_away", "This node cannot reach `peer`."),
+    ("peer_back", "This node reaches `peer` again."),
+    ("quorum_lost", "This node is out of touch with the cluster's majority."),
+    ("request", "An admin request has ended. `log.requests` turns these lines on."),
+    ("snapshot_installed", "This node has replaced its state by a snapshot."),
+    ("snapshot_received", "This node has received a snapshot from the leader."),
+    ("{sender}", "A user's transfer or command has ended. The first table lists the senders."),
+];
+
+/// Splits the arguments of a log macro. `call` is the source text after the macro's opening parenthesis.
+fn arguments(call: &str) -> Vec<&str> {
+    let mut found = Vec::new();
+    let mut start = 0;
+    let mut depth = 0;
+    let mut in_string = false;
+
+    for (at, letter) in call.char_indices() {
+        match letter {
+            '"' => in_string = !in_string,
+            _ if in_string => {}
+            ',' | ')' if depth == 0 => {
+                found.push(call[start..at].trim());
+                start = at + 1;
+                if letter == ')' {
+                    return found;
+                }
             }
-        }
-        if depth == 1 {
-            found.push((code, text));
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth -= 1,
+            _ => {}
         }
     }
-    found
+    panic!("a log call has no end: {call}");
 }
 
-fn row(level: &str, call: &str) -> Option<String> {
-    let literals = literals(call);
-    let (field, value) = ["sender", "event"].iter().find_map(|field| {
-        literals.iter().find(|(code, _)| code.ends_with(&format!("{field} = "))).map(|(_, value)| (field, value))
-    })?;
-    let message = literals.iter().find(|(code, _)| code.trim_end().ends_with(',')).map_or("", |(_, text)| text);
-    let message: Vec<&str> = message.split_whitespace().filter(|word| *word != "\\").collect();
-    Some(format!("| `{field}` | `{value}` | {level} | {} |\n", message.join(" ")))
+fn literal(code: &str) -> Option<String> {
+    let text = code.strip_prefix('"')?.strip_suffix('"')?;
+    let words = Vec::from_iter(text.split_whitespace().filter(|word| *word != "\\"));
+    Some(words.join(" "))
+}
+
+/// Returns the value of a field, or its name in braces if the code computes the value.
+fn field(arguments: &[&str], name: &str) -> Option<String> {
+    for argument in arguments {
+        let (key, value) = argument.split_once(" = ").unwrap_or((argument, ""));
+        if key == name {
+            return Some(literal(value).unwrap_or(format!("{{{name}}}")));
+        }
+    }
+    None
+}
+
+/// Returns the sender that `node/src/telemetry/line.rs` gives to the lines of `file` that name none.
+fn default_sender(file: &Path) -> String {
+    let folder = file.ancestors().find(|folder| folder.join("Cargo.toml").exists()).unwrap();
+    let manifest = manifest(folder.to_str().unwrap());
+    let name = manifest["package"]["name"].as_str().unwrap();
+    name.strip_prefix("flotilla-").unwrap_or("node").replace('-', "_")
+}
+
+fn row(file: &Path, level: &str, call: &str) -> String {
+    let arguments = arguments(call);
+    let sender = field(&arguments, "sender").unwrap_or_else(|| default_sender(file));
+    let event = field(&arguments, "event");
+
+    let message = arguments.iter().copied().find_map(literal).unwrap_or_else(|| {
+        let name = event.as_ref().unwrap_or(&sender);
+        let Some((_, meaning)) = MEANINGS.iter().find(|(known, _)| known == name) else {
+            panic!("{}: the line `{name}` needs a message, or an entry in MEANINGS", file.display());
+        };
+        format!("*{meaning}*")
+    });
+
+    let event = event.map(|event| format!("`{event}`")).unwrap_or_default();
+    format!("| {level} | `{sender}` | {event} | {message} |\n")
 }
 
 #[test]
 fn the_page_lists_the_log_lines_of_the_code() {
-    let mut rows = BTreeSet::new();
-    for file in all_sources() {
-        let text = std::fs::read_to_string(file).unwrap().replace("\\\"", "'");
-        let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-        for level in ["info", "warn", "error"] {
-            rows.extend(product.split(&format!("{level}!(")).skip(1).filter_map(|call| row(level, call)));
+    let mut table = String::from(HEAD);
+    for level in ["error", "warn", "info"] {
+        let mut rows = BTreeSet::new();
+        for file in all_sources() {
+            let text = std::fs::read_to_string(&file).unwrap().replace("\\\"", "'");
+            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+
+            for (at, name) in product.match_indices(&format!("{level}!(")) {
+                // `compile_error!` writes no log line.
+                if !product[..at].ends_with('_') {
+                    rows.insert(row(&file, level, &product[at + name.len()..]));
+                }
+            }
         }
+
+        assert!(rows.len() > 10, "the search found too little: {rows:?}");
+        table.extend(rows);
     }
-    assert!(rows.len() > 50, "the search found too little: {rows:?}");
+
     let path = root().join("docs/logs.md");
     let page = std::fs::read_to_string(&path).unwrap();
-    let current = [page.split(HEAD).next().unwrap(), HEAD, &String::from_iter(rows)].concat();
+    let current = [page.split(HEAD).next().unwrap(), &table].concat();
     if std::env::var_os(WRITE).is_some() {
         std::fs::write(path, current).unwrap();
     } else {
