@@ -3,6 +3,7 @@
 pub mod access;
 mod authorize;
 pub mod backup;
+pub mod clock;
 pub mod error;
 pub mod grpc;
 pub mod human;

@@ -85,7 +85,7 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     gauge!("flotilla_raft_is_leader").set(f64::from(u8::from(status.leader == Some(status.node))));
     let state = cluster.state();
     gauge!("flotilla_imports_failing").set(state.import_failures().count() as f64);
-    let wall = flotilla_model::WallTime(flotilla_api::service::wall_ms());
+    let wall = flotilla_model::WallTime(flotilla_api::clock::wall_ms());
     let stopped = state.sources().filter(|source| state.import_has_stopped(&source.name, wall)).count();
     gauge!("flotilla_imports_stopped").set(stopped as f64);
     gauge!("flotilla_import_suspended_users").set(state.suspended_users().count() as f64);

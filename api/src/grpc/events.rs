@@ -11,9 +11,9 @@ use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_size};
+use crate::human::change::ChangeView;
 use crate::service::events::{
-    ChangeView, DayTotal, EventCursor, EventSearch, EventView, ExportFormat, MissingEvents, PageOptions, Position,
-    page_too_large,
+    DayTotal, EventCursor, EventSearch, EventView, ExportFormat, MissingEvents, PageOptions, Position, page_too_large,
 };
 
 /// The size of the largest message that gRPC clients accept by default.

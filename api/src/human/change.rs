@@ -3,11 +3,21 @@
 use std::collections::BTreeSet;
 
 use flotilla_model::KeyFingerprint;
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::Value;
 
 use super::settings::label;
 use super::value::cell;
-use crate::service::events::ChangeView;
+
+/// The old and new value of a changed field. Secrets are redacted.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "FieldChange")]
+pub struct ChangeView {
+    pub field: String,
+    pub before: String,
+    pub after: String,
+}
 
 /// Returns one setting of a new or a deleted record, such as "Space 5 GiB".
 pub fn setting(ChangeView { field, before, after }: &ChangeView) -> String {

@@ -44,12 +44,12 @@ pub fn parse_beginning(text: &str) -> Result<u64, String> {
 /// Parses the start of a range in the past: a date as in [`parse_beginning`], `now`, `today`, `yesterday`, or an age
 /// such as `30m`, `2h` or `7d`. Days are in UTC.
 pub fn parse_from(text: &str) -> Result<u64, String> {
-    parse_past(text, crate::service::wall_ms()).map(|span| span.start)
+    parse_past(text, crate::clock::wall_ms()).map(|span| span.start)
 }
 
 /// Like [`parse_from`], for the exclusive end of a range. A day ends at the following midnight.
 pub fn parse_until(text: &str) -> Result<u64, String> {
-    parse_past(text, crate::service::wall_ms()).map(|span| span.end)
+    parse_past(text, crate::clock::wall_ms()).map(|span| span.end)
 }
 
 /// Fails if no time lies in the range. An `until` of 0 sets no end.

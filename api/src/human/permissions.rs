@@ -4,8 +4,6 @@ use flotilla_model::Permission::{
     self, Any, Chtimes, CreateDirs, Delete, DeleteFiles, Download, List, Overwrite, Rename, RenameFiles, Upload,
 };
 
-use crate::service::dry_run::operations;
-
 /// A named set of permissions for one folder.
 #[derive(Clone, Copy)]
 pub struct Level {
@@ -52,4 +50,10 @@ pub fn beyond(held: &[Permission], other: &[Permission]) -> Vec<Permission> {
 /// Lists permissions by their names.
 pub fn display(held: &[Permission]) -> String {
     if held.is_empty() { "nothing".to_owned() } else { Vec::from_iter(held.iter().map(|one| one.name())).join(",") }
+}
+
+/// Returns the permissions that an operation can need. The others stand for several of these, or have no effect.
+pub fn operations() -> impl Iterator<Item = Permission> {
+    use Permission::{Any, Copy, Delete, Rename};
+    Permission::NAMES.into_iter().map(|(one, _)| one).filter(|one| !matches!(one, Any | Delete | Rename | Copy))
 }

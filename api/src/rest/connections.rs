@@ -12,9 +12,10 @@ use serde::Serialize;
 
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, ReadOptions, RequestIdHeader};
+use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::connections::SessionActivity;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 /// A session.
 #[derive(Serialize, JsonSchema)]

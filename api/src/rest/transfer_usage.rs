@@ -12,8 +12,9 @@ use serde_json::Value;
 use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
+use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 /// The bytes that count against a user's transfer quota.
 #[derive(Serialize, JsonSchema)]

@@ -10,11 +10,12 @@ use flotilla_proto::admin::v1::save_backup_response::Part;
 use tokio::sync::mpsc;
 
 use super::download::Download;
-use super::{Caller, Service, wall_ms};
+use super::{Caller, Service};
 use crate::access::Verb;
 use crate::backup::file::{Manifest, Writer};
 use crate::backup::history::{self, HistoryReader};
 use crate::backup::seal::BackupKey;
+use crate::clock::wall_ms;
 use crate::error::ApiError;
 
 /// A backup that is ready to be sent.

@@ -150,7 +150,7 @@ impl Service {
             return Ok(());
         }
         let state = self.state(false).await?;
-        if state.token_by_hash(&hash(token)).is_none_or(|row| row.expires_at <= super::wall_ms()) {
+        if state.token_by_hash(&hash(token)).is_none_or(|row| row.expires_at <= crate::clock::wall_ms()) {
             return Ok(());
         }
         match self.log_out(&by_token(&state, token, source)?, None).await {

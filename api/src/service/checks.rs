@@ -9,8 +9,8 @@ use flotilla_auth::Cidr;
 use flotilla_auth::name;
 use flotilla_model::{Filters, MemberOf, Membership, Name, Permission, Status};
 
-use super::wall_ms;
 use crate::access::PERMISSIONS;
+use crate::clock::wall_ms;
 use crate::error::ApiError;
 pub use password::PasswordKind;
 pub(crate) use password::{Password, is_lock, password, password_length};

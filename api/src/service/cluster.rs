@@ -3,8 +3,9 @@
 use flotilla_model::{LogIndex, NodeId, State};
 
 use super::monitor::{Answers, MountFlaw};
-use super::{Caller, Service, wall_ms};
+use super::{Caller, Service};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::human::date;
 

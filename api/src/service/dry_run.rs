@@ -7,10 +7,10 @@ mod upload;
 
 use flotilla_model::{Command, CommandId, Entry, Envelope, Refusal, State, WallTime};
 
-pub use self::access::{AccessAnswer, AccessQuestion, Finding, operations};
+pub use self::access::{AccessAnswer, AccessQuestion, Finding};
 pub(super) use self::access::{lacks_credential, obstacle_to_all_logins};
 pub use self::address::FtpOffer;
-use super::wall_ms;
+use crate::clock::wall_ms;
 
 /// Returns the state that `command` would lead to. A clone is cheap, because it shares the tables' rows.
 pub(super) fn apply_to_clone(state: &State, id: CommandId, command: Command) -> Result<State, Refusal> {

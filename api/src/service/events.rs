@@ -28,7 +28,7 @@ pub use self::reports::{DayTotal, FileLife, Totals};
 pub use self::scope::{ExportFilter, ExportScope};
 pub use self::search::EventSearch;
 pub use self::verify::{CheckedExport, EventsDigest, ExportError, verify_export};
-pub use self::view::{ChangeView, EventView, MissingEvents};
+pub use self::view::{EventView, MissingEvents};
 
 /// The maximum number of events that a stream reads at once.
 const BATCH: usize = 256;

@@ -7,7 +7,8 @@ use flotilla_model::command::{Put, UpdateUser};
 use flotilla_model::{Command, GroupSpec, LogIndex, Name, NodeId, RequestId, State, User, UserPatch, WallTime};
 
 use super::retry::{TRIES, is_mismatch};
-use super::{AppliedChange, Caller, Service, foreign_homes, request_context, wall_ms};
+use super::{AppliedChange, Caller, Service, foreign_homes, request_context};
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
 /// How long a request waits for the members. The leader finishes the update after that.

@@ -13,8 +13,9 @@ use flotilla_model::{
 use super::dry_run::apply_to_clone;
 use super::records::visible_record;
 use super::retry::{TRIES, is_mismatch};
-use super::{Caller, Service, wall_ms};
+use super::{Caller, Service};
 use crate::access::{RecordAction, Verb};
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
 /// Removes the positive quotas from `mounts`, and returns the mounts as they were.

@@ -17,8 +17,9 @@ use super::preview::Subject;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
 use super::visibility::sees_record;
-use super::{AppliedChange, Caller, Service, foreign_homes, retention_changes, wall_ms};
+use super::{AppliedChange, Caller, Service, foreign_homes, retention_changes};
 use crate::access::{RecordAction, Verb};
+use crate::clock::wall_ms;
 use crate::error::ApiError;
 
 /// The checks and warnings that the API applies to one type of record, in addition to the state machine's validation.

@@ -13,8 +13,9 @@ use flotilla_model::{
 use flotilla_proto::admin::v1;
 use flotilla_session::VPath;
 
-use super::{AppliedChange, Caller, Service, request_context, wall_ms};
+use super::{AppliedChange, Caller, Service, request_context};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
 const PREVIEW_TIMEOUT: Duration = Duration::from_secs(20);

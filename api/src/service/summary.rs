@@ -3,8 +3,9 @@
 use flotilla_cluster::lease::TTL_MS;
 use flotilla_model::{AccountId, NodeId};
 
-use super::{Caller, Service, wall_ms};
+use super::{Caller, Service};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 
 /// Counts for one caller. A count is `None` if the caller may not see it, or if it is not known.
 pub struct Summary {

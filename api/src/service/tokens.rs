@@ -7,8 +7,9 @@ use base64::Engine;
 use flotilla_model::command::{DeleteToken, IssueToken, PutToken};
 use flotilla_model::{Command, LogIndex, RequestId, State, Token, TokenKind};
 
-use super::{AppliedChange, Caller, Service, checks, wall_ms};
+use super::{AppliedChange, Caller, Service, checks};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
 /// The lifetime of a login token for gRPC and REST, the same as SFTPGo's default.

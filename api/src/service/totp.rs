@@ -11,8 +11,9 @@ use flotilla_session::login::{CodeError, Codes};
 
 use super::own_password::at_current_password;
 use super::records::missing;
-use super::{AppliedChange, Caller, DEADLINE, Service, checks, request_context, wall_ms};
+use super::{AppliedChange, Caller, DEADLINE, Service, checks, request_context};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
 /// The header that carries the code of an admin's login.

@@ -25,8 +25,9 @@ pub use self::parse::{quote, with_term};
 pub use self::summary::{UserState, UserSummary};
 use self::walk::Search;
 pub use self::watchlist::{NEAR_EXPIRY, NEAR_QUOTA, Watched, Watchlist};
-use super::{Caller, Service, request_context, wall_ms};
+use super::{Caller, Service, request_context};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
 /// The maximum number of users in one page.

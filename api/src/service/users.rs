@@ -17,8 +17,9 @@ use super::preview::Subject;
 use super::reach::Changed;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
-use super::{AppliedChange, Caller, Service, request_context, wall_ms};
+use super::{AppliedChange, Caller, Service, request_context};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
 /// The maximum number of rows in one response.

@@ -9,7 +9,7 @@ mod role;
 mod secrets;
 
 use flotilla_api::access::RecordAction::{Create, Delete, List, Update};
-use flotilla_api::service::wall_ms;
+use flotilla_api::clock::wall_ms;
 use flotilla_api::{ApiError, Code, Verb};
 use flotilla_model::RecordKind::{Admin, ApiKey, Role};
 use flotilla_model::{Name, Token, TokenKind};

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use flotilla_api::backup::seal::BackupKey;
+use flotilla_api::clock::wall_ms;
 use flotilla_api::human::date;
 use flotilla_api::service::download::Download;
-use flotilla_api::service::wall_ms;
 use flotilla_api::{ApiError, Verb};
 use maud::{Markup, html};
 

@@ -57,7 +57,7 @@ async fn user_page(cx: &Context, error: Option<&ApiError>) -> Outcome {
 async fn set_user(cx: Arc<Context>) -> Outcome {
     let (name, secret) = (cx.query("name"), posted_secret(&cx));
     if let Some(secret) = secret.filter(|_| cx.form.has("code") && !cx.is_confirmed(None)) {
-        let (code, now) = (cx.form.get("code").as_bytes(), flotilla_api::service::wall_ms() / 1_000);
+        let (code, now) = (cx.form.get("code").as_bytes(), flotilla_api::clock::wall_ms() / 1_000);
         if totp::decode(secret).ok().and_then(|secret| totp::matching_step(&secret, code, now)).is_none() {
             return user_page(&cx, Some(&ApiError::field("code", "this code does not fit the new secret"))).await;
         }

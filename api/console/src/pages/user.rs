@@ -13,9 +13,9 @@ pub mod usage;
 use std::sync::Arc;
 
 use flotilla_api::Verb;
+use flotilla_api::clock::wall_ms;
 use flotilla_api::service::preview::flaws_of_user;
 use flotilla_api::service::user_search::UserState;
-use flotilla_api::service::wall_ms;
 use flotilla_model::{Status, User};
 use maud::{Markup, html};
 

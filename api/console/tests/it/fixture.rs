@@ -123,7 +123,7 @@ impl Site {
         let (admin, token) = (Name::parse(name).expect("a name"), flotilla_api::service::tokens::new_secret());
         self.apply(AdminSpec::put(Put { name: admin.clone(), expected: WriteCondition::Absent, spec }));
         let revision = self.cluster.state().record::<AdminSpec>(&admin).expect("the admin").revision;
-        let (hash, expires_at) = (Sha256::digest(&token).into(), flotilla_api::service::wall_ms() + 7_200_000);
+        let (hash, expires_at) = (Sha256::digest(&token).into(), flotilla_api::clock::wall_ms() + 7_200_000);
         self.apply(Command::IssueToken(IssueToken { admin, revision, hash, expires_at }));
         self.with_cookie(&token)
     }

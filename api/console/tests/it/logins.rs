@@ -8,7 +8,7 @@ use crate::fixture::{HOSTILE, HOSTILE_SHOWN, Site};
 
 /// Makes the node report two attempts for each name and cause, and one held address.
 pub fn refuse(site: &Site, refusals: &[(&str, &str)]) {
-    let at = flotilla_api::service::wall_ms() + 60_000;
+    let at = flotilla_api::clock::wall_ms() + 60_000;
     let rows = Vec::from_iter(refusals.iter().map(|&(name, cause)| RefusedLogin {
         at,
         times: 2,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_api::service::wall_ms;
+use flotilla_api::clock::wall_ms;
 use flotilla_cluster::login_monitor::RefusedLogin;
 use flotilla_cluster::report::{
     Certificate, Interval, MeteredTransfer, MountFlaw, NodeHealth, NodeReport, Rates, Refusals, Space,

@@ -8,8 +8,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{MembershipBody, PermissionName, RulesShown, Totp, is_unset};
+use crate::clock::wall_ms;
 use crate::rest::shape::MountShown;
-use crate::service::{Service, request_context, wall_ms};
+use crate::service::{Service, request_context};
 
 /// A user, with its own values. A member also has `effective`, which includes the values of its groups.
 #[derive(Serialize, JsonSchema)]

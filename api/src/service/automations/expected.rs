@@ -13,9 +13,10 @@ use flotilla_session::jobs::automations::deadline::{day_of, due_times, missed_pe
 use flotilla_session::jobs::automations::evidence::{Evidence, WITHDRAWAL_MS, period_of};
 
 use crate::access::{RecordAction, Verb};
+use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::visibility::sees_record;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 const MAX_EXPECTED: usize = 1_000;
 const MAX_REMEMBERED: usize = 100_000;

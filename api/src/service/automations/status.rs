@@ -9,7 +9,8 @@ use flotilla_session::events::notices::Notice;
 use flotilla_session::jobs::automations::deadline::due_times;
 
 use super::{failures, fields};
-use crate::service::{Service, request_context, wall_ms};
+use crate::clock::wall_ms;
+use crate::service::{Service, request_context};
 
 const MAX_GIVEN_UP_SHOWN: usize = 100;
 const MAX_REFUSED_SHOWN: usize = 100;

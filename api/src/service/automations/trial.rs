@@ -22,11 +22,12 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::{authorize_change, status};
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 use crate::human::date;
 use crate::service::dry_run::apply_to_clone;
 use crate::service::reach::Changed;
-use crate::service::{Caller, Service, request_context, wall_ms};
+use crate::service::{Caller, Service, request_context};
 
 const DEFAULT_SPAN_MS: u64 = 7 * DAY_MS;
 const MAX_SPAN_MS: u64 = 400 * DAY_MS;

@@ -8,9 +8,9 @@ use flotilla_session::Credential;
 use sha2::{Digest, Sha256};
 
 use super::round::Round;
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 use crate::service::checks::{self, Password, PasswordKind};
-use crate::service::wall_ms;
 
 impl Round<'_> {
     /// Returns the hash to store. The stored one stays while it fits, because a new salt would end the user's sessions.

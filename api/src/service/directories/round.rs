@@ -14,11 +14,12 @@ use flotilla_session::credentials::directory::{DirectoryVerdict, Question};
 
 use super::identity::{self, Identity};
 use super::{Answer, DirectoryBounds};
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 use crate::service::dry_run::apply_to_clone;
 use crate::service::filesystem::WithSecret;
 use crate::service::foreign_homes::other_tenant;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 /// How often an answer is merged again because the user has changed, as it does during parallel first logins.
 const MAX_ROUNDS: usize = 16;

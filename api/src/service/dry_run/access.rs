@@ -16,10 +16,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{apply_to_clone, limits, upload};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::ApiError;
+use crate::human::permissions::operations;
 use crate::service::login_methods::later_steps;
 use crate::service::preview::flaws_of_user;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 /// What to check. Each field may be empty.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -80,12 +82,6 @@ impl Finding {
 }
 
 type Rulings = Vec<(&'static str, Option<Ruling>)>;
-
-/// Returns the permissions that an operation can need. The others stand for several of these, or have no effect.
-pub fn operations() -> impl Iterator<Item = Permission> {
-    use Permission::{Any, Copy, Delete, Rename};
-    Permission::NAMES.into_iter().map(|(one, _)| one).filter(|one| !matches!(one, Any | Delete | Rename | Copy))
-}
 
 impl Service {
     /// Returns whether the user has a password and may use it over FTP. Its state and address rules are not checked.

@@ -8,9 +8,10 @@ use flotilla_session::login_monitor::{AddressVerdict, LoginMonitor};
 use flotilla_session::rules::{Ruling, Source};
 
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::service::events::{EventCursor, EventSearch, EventView, PageOptions, Position};
 use crate::service::logins::LoginFilter;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 /// How far back a user's last login is sought.
 const RECENT_MS: u64 = 30 * flotilla_archive::DAY_MS;

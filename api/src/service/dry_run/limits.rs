@@ -3,8 +3,8 @@
 use flotilla_model::{Direction, Limits, Permission, State, User, WallTime};
 use flotilla_session::rules::{Operation, Ruling, Source};
 
+use crate::clock::wall_ms;
 use crate::human::size;
-use crate::service::wall_ms;
 
 /// Checks whether the home or the mounted folder has room for a new file with one byte.
 pub(super) fn quota(Operation { state, user, wanted, folder, .. }: &Operation<'_>) -> Option<Ruling> {

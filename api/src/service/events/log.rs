@@ -5,8 +5,9 @@ use flotilla_archive::text::EventText;
 use flotilla_model::{Event, EventsError, FieldChange};
 
 use super::BATCH;
+use crate::clock::wall_ms;
+use crate::service::Service;
 use crate::service::identity::split_actor;
-use crate::service::{Service, wall_ms};
 
 impl Service {
     /// Logs each administrative change that this node applies, until the future is dropped. Changes older than this

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 use super::token::{ResumeToken, cluster_id};
+use crate::human::change::ChangeView;
 use crate::service::identity::split_actor;
 
 /// An event in the history.
@@ -47,15 +48,6 @@ impl EventView {
         let is_job = |name: &String| flotilla_model::StoredProtocol::parse(name).is_job();
         self.kind == "session_opened" && !self.details.get("protocol").is_some_and(is_job)
     }
-}
-
-/// The old and new value of a changed field. Secrets are redacted.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "FieldChange")]
-pub struct ChangeView {
-    pub field: String,
-    pub before: String,
-    pub after: String,
 }
 
 /// A range of events that no reachable node has. They have expired, are lost, or are on a node that is away.

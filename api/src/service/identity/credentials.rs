@@ -10,8 +10,8 @@ use subtle::ConstantTimeEq;
 
 use super::caller::{Caller, of_admin};
 use super::refused;
+use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::wall_ms;
 
 /// Authenticates a client by the name in its verified TLS certificate. The client acts as the admin of that name or, if
 /// there is none, as the token of that name. So deleting or restricting that admin or token also affects the

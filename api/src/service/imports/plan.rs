@@ -8,10 +8,11 @@ use flotilla_model::{
 };
 
 use super::{PlanBase, cluster_id, stale_plan_error};
+use crate::clock::wall_ms;
 use crate::error::ApiError;
+use crate::service::Service;
 use crate::service::foreign_homes::other_tenant;
 use crate::service::vault::PasswordMarker;
-use crate::service::{Service, wall_ms};
 use flotilla_model::merge::merge;
 
 pub(crate) enum Verdict {

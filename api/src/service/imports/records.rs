@@ -12,9 +12,10 @@ use flotilla_proto::admin::v1::ImportRecord;
 use serde_json::Value;
 
 use super::{StepsOutcome, Verdict};
+use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::preview::{flaws_of_folder, flaws_of_group};
-use crate::service::{Caller, Service, group_members, wall_ms};
+use crate::service::{Caller, Service, group_members};
 
 impl Service {
     pub(super) fn imported_record(&self, state: &State, given: &ImportRecord) -> Result<ImportedRecord, ApiError> {

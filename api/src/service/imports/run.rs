@@ -14,8 +14,9 @@ use futures::{StreamExt, TryStreamExt};
 
 use super::plan::case_conflict;
 use super::{PlanBase, cluster_id, stale_plan_error};
+use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, Service, request_context, wall_ms};
+use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, Service, request_context};
 
 /// The number of rounds that a followed import may miss before it counts as stopped.
 const MISSED_ROUNDS: u64 = 3;

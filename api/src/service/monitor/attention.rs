@@ -13,8 +13,9 @@ use tokio::time::Instant;
 
 use super::Answer;
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 /// How long callers share one walk over all accounts.
 const WALK_MAX_AGE: Duration = Duration::from_secs(60);

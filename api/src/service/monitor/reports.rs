@@ -12,7 +12,8 @@ use futures::future::{BoxFuture, Shared, join_all};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-use crate::service::{Service, request_context, wall_ms};
+use crate::clock::wall_ms;
+use crate::service::{Service, request_context};
 
 /// How long callers share one question.
 const MAX_AGE: Duration = Duration::from_secs(1);

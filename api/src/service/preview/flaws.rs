@@ -9,13 +9,14 @@ use flotilla_model::{
 };
 
 use super::wider::{covers, has_more_hours, ranges};
+use crate::clock::wall_ms;
 use crate::human::examples::{self, Filled};
 use crate::human::permissions::{beyond, display};
 use crate::human::rules::{display_patterns, display_retention};
 use crate::human::size;
 use crate::human::value::sanitize;
 use crate::service::groups::as_user;
-use crate::service::{home_dir, wall_ms};
+use crate::service::home_dir;
 
 /// The most flaws that are named for one record.
 const MAX_FLAWS: usize = 10;

@@ -2,7 +2,7 @@
 
 use flotilla_model::{State, Username, WallTime};
 
-use crate::service::wall_ms;
+use crate::clock::wall_ms;
 
 const MAX_NAMED: usize = 5;
 

@@ -8,7 +8,8 @@ use flotilla_model::{GroupSpec, Name, State, User, WallTime};
 
 use super::exposure::Exposures;
 use super::{Changed, DOUBT, MAX_EXAMINED, MAX_EXAMINED_IN_BULK, MAX_SHOWN};
-use crate::service::{Service, wall_ms};
+use crate::clock::wall_ms;
+use crate::service::Service;
 
 impl Service {
     /// Returns the notes on a user who is not stored yet, or is stored with other values.

@@ -15,8 +15,9 @@ use super::parse::parse;
 use super::walk::count_users;
 use super::{UserSummary, run_walk, wait_for_turn};
 use crate::access::Verb;
+use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service};
 
 /// The filter line of [`Watchlist::near_quota`].
 pub const NEAR_QUOTA: &str = "quota>90";

@@ -13,7 +13,7 @@ pub const TOTP: &str = "GEZDGNBVGY3TQOJQ";
 pub const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJwRXsLPCBr9ZfOTYLRZUcSRjBmhvQSVrJHVAvNwPXVk";
 
 pub fn code() -> String {
-    totp::code_of(&totp::decode(TOTP).expect("a secret"), flotilla_api::service::wall_ms() / 30_000)
+    totp::code_of(&totp::decode(TOTP).expect("a secret"), flotilla_api::clock::wall_ms() / 30_000)
 }
 
 pub async fn say(server: &Server, verb: Verb, name: &str, once: &str) -> Result<Value, tonic::Status> {

@@ -1,6 +1,6 @@
 //! `flotilla cluster activity`, which shows the nodes' live figures or the past traffic.
 
-use flotilla_api::service::wall_ms;
+use flotilla_api::clock::wall_ms;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 

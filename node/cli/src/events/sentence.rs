@@ -1,8 +1,8 @@
 //! Describes an event for a terminal, in the console's words.
 
+use flotilla_api::human::change::ChangeView;
 use flotilla_api::human::event::{actor, cut_reason, file_words, job, session_verb, template};
 use flotilla_api::human::{change, date, size};
-use flotilla_api::service::events::ChangeView;
 use flotilla_proto::admin::v1;
 
 /// The most changed values that a sentence names, and the characters of each.

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use flotilla_api::clock::wall_ms;
 use flotilla_api::service::api_keys::ApiKeyView;
 use flotilla_api::service::rows::PageRequest;
-use flotilla_api::service::wall_ms;
 use flotilla_model::{Admin, AdminSpec, LogIndex, Record, RoleSpec, Status, Token, TokenKind};
 use maud::{Markup, html};
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use flotilla_api::service::wall_ms;
+use flotilla_api::clock::wall_ms;
 use flotilla_model::{Phase, Source, State, WallTime};
 use maud::{Markup, html};
 

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_api::human::change;
-use flotilla_api::human::date;
+use flotilla_api::clock::wall_ms;
+use flotilla_api::human::{change, date};
 use flotilla_api::service::events::{DayTotal, EventSearch};
-use flotilla_api::service::wall_ms;
 use flotilla_api::{ApiError, Code};
 use flotilla_archive::DAY_MS;
 use maud::{Markup, Render, html};

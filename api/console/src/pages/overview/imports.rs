@@ -1,7 +1,7 @@
 //! The concerns about imports whose revocations do not arrive.
 
 use flotilla_api::Verb;
-use flotilla_api::service::wall_ms;
+use flotilla_api::clock::wall_ms;
 use flotilla_model::WallTime;
 use maud::html;
 

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use flotilla_api::ApiError;
+use flotilla_api::clock::wall_ms;
 use flotilla_api::human::date;
+use flotilla_api::service::AppliedChange;
 use flotilla_api::service::setups::SetupDemand;
-use flotilla_api::service::{AppliedChange, wall_ms};
 use flotilla_model::{State, User, WallTime};
 use maud::{Markup, html};
 
