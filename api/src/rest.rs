@@ -13,10 +13,9 @@ mod document;
 mod dry_runs;
 mod dump;
 mod events;
-pub(crate) mod extract;
+mod extract;
 mod host_keys;
-pub(crate) mod ip_lists;
-pub(crate) mod json;
+mod ip_lists;
 mod links;
 mod logins;
 mod membership;
@@ -24,11 +23,10 @@ mod moves;
 mod named_tokens;
 mod own_password;
 mod quotas;
-pub(crate) mod records;
+mod records;
 mod reply;
 mod retention;
 mod setups;
-pub(crate) mod shape;
 mod ssh_clients;
 mod storages;
 mod tokens;
@@ -53,10 +51,10 @@ use tokio_util::sync::CancellationToken;
 use crate::access::{RecordAction, Verb};
 use crate::authorize::ApiCall;
 use crate::error::{ApiError, Code};
+use crate::json::shape::{self, JsonRecord};
 use crate::service::Service;
 use document::{Method, Routes};
 pub(crate) use reply::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
-use shape::JsonRecord;
 
 /// Lists all authenticated routes, each with the admin operation to authorize and its OpenAPI summary.
 fn route_table() -> Routes {
@@ -266,7 +264,7 @@ fn automation_routes(routes: Routes) -> Routes {
 }
 
 fn records<S: JsonRecord>(routes: Routes) -> Routes {
-    let (path, word) = (records::path::<S>(), S::KIND.word());
+    let (path, word) = (shape::path::<S>(), S::KIND.word());
     let (all, one) = (format!("/{path}"), format!("/{path}/{{{}}}", S::KEY));
     let verb = |act| Verb::Record(act, S::KIND);
     routes

@@ -9,10 +9,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
+use super::extract::{JsonBody, QueryParams};
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::actions::{ActionChange, ActionSelection};
 use crate::service::users::MAX_PAGE;
 use crate::service::{Caller, Service};

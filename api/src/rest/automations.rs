@@ -10,10 +10,11 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::extract::{FromJsonBody, JsonBody, Page, QueryParams, deserialize_body};
+use super::extract::{JsonBody, Page, QueryParams};
 use super::reply::{JsonResponse, Message, done, location};
 use super::{ChangeHeaders, ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::actions::{ActionChange, ActionSelection};
 use crate::service::automations::{RunRequest, TestRequest};
 use crate::service::{Caller, Service};

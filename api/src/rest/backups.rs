@@ -14,10 +14,11 @@ use serde_json::Value;
 
 use super::ErrorResponse;
 use super::document::{Operation, OperationPart};
-use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
+use super::extract::{JsonBody, QueryParams};
 use super::reply::LOG_INDEX;
 use crate::backup::seal::BackupKey;
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::download::Download;
 use crate::service::{Caller, Service};
 

@@ -10,11 +10,11 @@ use serde::Deserialize;
 
 use super::ErrorResponse;
 use super::extract::{JsonBody, QueryParams};
-use super::ip_lists::IpListEntryInput;
-use super::json::UserBody;
 use super::reply::JsonResponse;
-use super::shape::JsonRecord;
 use crate::WithSecret;
+use crate::json::ip_lists::IpListEntryInput;
+use crate::json::shape::JsonRecord;
+use crate::json::user::UserBody;
 use crate::service::dry_run::{AccessAnswer, AccessQuestion};
 use crate::service::preview::Preview;
 use crate::service::{Caller, Service};
@@ -55,7 +55,7 @@ pub(super) async fn preview_record<S: JsonRecord>(
     QueryParams(query): QueryParams<PreviewQuery>,
     JsonBody(body): JsonBody<S::Body>,
 ) -> Answer {
-    let (name, omitted) = (super::records::parse_name::<S>(&name)?, S::omitted(&body));
+    let (name, omitted) = (crate::json::shape::parse_name::<S>(&name)?, S::omitted(&body));
     let mut spec = S::spec(&service, &name, body).await?;
     if query.create {
         return shown(service.preview_new_record(&caller, name, spec).await?);

@@ -9,11 +9,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::extract::{FromJsonBody, JsonBody, deserialize_body};
+use super::extract::JsonBody;
 use super::reply::{JsonResponse, Message};
 use super::tokens::not_shown_again;
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::membership::RemovalOutcome;
 use crate::service::{Caller, Service};
 

@@ -9,10 +9,11 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
+use super::extract::{JsonBody, QueryParams};
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::moves::{MoveAction, MoveInput};
 use crate::service::{Caller, Service};
 

@@ -11,11 +11,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::extract::{FromJsonBody, JsonBody, deserialize_body};
+use super::extract::JsonBody;
 use super::reply::{JsonResponse, Message, done, location};
 use super::tokens::not_shown_again;
 use super::{ChangeHeaders, ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::tokens::new_secret;
 use crate::service::{Caller, Service};
 

@@ -8,10 +8,11 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::extract::{FromJsonBody, JsonBody, deserialize_body};
+use super::extract::JsonBody;
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::{Caller, Service};
 
 /// A request to change the caller's password. Both passwords are plain text.

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, State};
-use flotilla_auth::name;
-use flotilla_model::{Name, Record};
+use flotilla_model::Record;
 
 use super::extract::{JsonBody, Page};
 use super::reply::{JsonResponse, Message, done};
-use super::shape::{self, JsonRecord};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::shape::{self, JsonRecord, parse_name, path};
 use crate::service::{Caller, Service};
 
 pub(super) async fn list<S: JsonRecord>(
@@ -80,18 +79,9 @@ pub(super) async fn delete<S: JsonRecord>(
     Ok(done(&changed, format!("{} deleted", titled::<S>())))
 }
 
-/// Returns the plural name of a record type, such as `admins`, as used in URLs and dumps.
-pub(crate) fn path<S: JsonRecord>() -> String {
-    format!("{}s", S::KIND.word())
-}
-
 /// Returns the capitalized name of a record type, for messages such as "Admin updated".
 fn titled<S: JsonRecord>() -> String {
     let word = S::KIND.word();
     let (first, rest) = word.split_at(1);
     first.to_uppercase() + rest
-}
-
-pub(crate) fn parse_name<S: JsonRecord>(name: &str) -> Result<Name, ApiError> {
-    name::record_name(name).map_err(|error| ApiError::field(S::KEY, error.reason))
 }

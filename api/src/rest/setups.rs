@@ -6,10 +6,11 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use serde_json::Value;
 
-use super::extract::{FromJsonBody, JsonBody, deserialize_body};
+use super::extract::JsonBody;
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::setups::SetupDemand;
 use crate::service::{Caller, Service};
 

@@ -12,12 +12,13 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::document::{Operation, OperationPart};
-use super::extract::{FromJsonBody, JsonBody, Page, deserialize_body};
-use super::json::known;
+use super::extract::{JsonBody, Page};
 use super::reply::{JsonResponse, Message, done};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::{ApiError, Code};
 use crate::human::date::rfc3339;
+use crate::json::body::{FromJsonBody, deserialize_body};
+use crate::json::known;
 use crate::service::api_keys::{ApiKeyInput, ApiKeyView, key_id};
 use crate::service::tokens::new_secret;
 use crate::service::{AppliedChange, Caller, Service};

@@ -9,11 +9,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
+use super::extract::{JsonBody, QueryParams};
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::service::{Caller, Service};
 
 /// The bytes that count against a user's transfer quota.

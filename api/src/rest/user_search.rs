@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::extract::QueryParams;
-use super::json::UserShown;
 use super::reply::JsonResponse;
 use super::{ErrorResponse, ReadOptions};
+use crate::json::user::UserShown;
 use crate::service::user_search::{FoundUsers, UserQuery, UserSummary};
 use crate::service::{Caller, Service};
 

@@ -9,11 +9,12 @@ use flotilla_model::{User, UserPatch, UserSpec, Username};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::extract::{FromJsonBody, JsonBody, Page, QueryParams, deserialize_body};
-use super::json::{UserBody, UserShown};
+use super::extract::{JsonBody, Page, QueryParams};
 use super::reply::{JsonResponse, Message, done};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
+use crate::json::user::{UserBody, UserShown};
 use crate::service::checks::PasswordKind;
 use crate::service::filesystem::WithSecret;
 use crate::service::input::UserInput;

@@ -23,7 +23,7 @@ use super::input::UserInput;
 use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
-use crate::rest::json::user_of_json;
+use crate::json::user::user_of_json;
 
 /// The preconditions of a plan for importing users. The plan is valid only for this cluster and this import source, and
 /// only while `follows` identifies the latest import from that source.

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::{Answer, DirectoryBounds};
 use crate::error::ApiError;
-use crate::rest::extract::FromJsonBody;
-use crate::rest::json::{UserBody, UserShown};
+use crate::json::body::FromJsonBody;
+use crate::json::user::{UserBody, UserShown};
 use crate::service::Service;
 use crate::service::input::UserInput;
 use crate::service::totp::check_enrolled;

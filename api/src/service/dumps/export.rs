@@ -11,9 +11,9 @@ use serde::Serialize;
 use super::VERSION;
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
-use crate::rest::ip_lists::IpListEntry;
-use crate::rest::json::{Nothing, UserShown};
-use crate::rest::shape::JsonRecord;
+use crate::json::ip_lists::IpListEntry;
+use crate::json::shape::JsonRecord;
+use crate::json::user::{Nothing, UserShown};
 use crate::service::download::Download;
 use crate::service::{Caller, Service};
 

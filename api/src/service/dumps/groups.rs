@@ -9,9 +9,8 @@ use serde_json::Value;
 
 use super::validate::Row;
 use crate::error::ApiError;
-use crate::rest::extract::FromJsonBody;
-use crate::rest::records::parse_name;
-use crate::rest::shape::{GroupBody, JsonRecord};
+use crate::json::body::FromJsonBody;
+use crate::json::shape::{GroupBody, JsonRecord, parse_name};
 use crate::service::Service;
 use crate::service::filesystem::is_local;
 use crate::service::groups::dormant_group;

@@ -8,9 +8,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::error::{ApiError, Code};
-use crate::rest::extract::{FromJsonBody, deserialize_body, parse_body};
-use crate::rest::json::UserBody;
-use crate::rest::shape::JsonRecord;
+use crate::json::body::{FromJsonBody, deserialize_body, parse_body};
+use crate::json::shape::JsonRecord;
+use crate::json::user::UserBody;
 
 /// The maximum size of a dump that can be loaded, the same as in SFTPGo.
 pub const MAX_DUMP_BYTES: usize = 20 << 20;
@@ -37,7 +37,7 @@ pub struct DumpInput {
     pub(super) event_actions: Option<Vec<Value>>,
     /// Retention and monthly resets are taken over. The answer's `notes` name every rule.
     pub(super) event_rules: Option<Vec<Value>>,
-    #[schemars(with = "Option<Vec<crate::rest::ip_lists::IpListEntryInput>>")]
+    #[schemars(with = "Option<Vec<crate::json::ip_lists::IpListEntryInput>>")]
     pub(super) ip_lists: Option<Vec<Value>>,
     /// Not loaded. The answer's `notes` say so if it holds a setting.
     configs: Value,

@@ -7,12 +7,11 @@ use flotilla_model::command::AccountCommand;
 use flotilla_model::{AccountId, Command, FolderSpec, Name, RecordKind, RequestId, Username};
 use parking_lot::Mutex;
 
-use super::validate::ListRow;
-use super::validate::{Row, UserRow, ValidatedDump};
+use super::validate::{ListRow, Row, UserRow, ValidatedDump};
 use super::{DumpInput, SftpgoOptions};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
-use crate::rest::shape::{JsonRecord, replace};
+use crate::json::shape::{JsonRecord, replace};
 use crate::service::progress::LoadGuard;
 use crate::service::{AppliedChange, Caller, Service, change_each, merge_outcomes};
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::validate::in_row;
 use super::{DumpInput, LoadMode, LoadOptions};
 use crate::error::ApiError;
-use crate::rest::shape::JsonRecord;
+use crate::json::shape::JsonRecord;
 use crate::service::imports::settle::settle_ascii;
 use crate::service::{Caller, Service};
 

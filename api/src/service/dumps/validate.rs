@@ -9,11 +9,10 @@ use serde_json::Value;
 
 use super::{DumpInput, VERSION};
 use crate::error::ApiError;
-use crate::rest::extract::FromJsonBody;
-use crate::rest::ip_lists::IpListEntryInput;
-use crate::rest::json::UserBody;
-use crate::rest::records::{parse_name, path};
-use crate::rest::shape::JsonRecord;
+use crate::json::body::FromJsonBody;
+use crate::json::ip_lists::IpListEntryInput;
+use crate::json::shape::{JsonRecord, parse_name, path};
+use crate::json::user::UserBody;
 use crate::service::Service;
 use crate::service::checks::is_lock;
 use crate::service::groups::dormant_settings;

@@ -1,7 +1,6 @@
 //! The JSON representation of a user, compatible with SFTPGo's clients.
 
 mod filters;
-pub(crate) mod known;
 mod old_spellings;
 mod rules;
 mod shown;
@@ -13,7 +12,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::extract::{self, FromJsonBody};
+use super::body::{FromJsonBody, deserialize_body};
+use super::known;
 use crate::error::ApiError;
 use crate::service::checks::PasswordKind;
 use crate::service::input::UserInput;
@@ -131,7 +131,7 @@ impl FromJsonBody for UserBody {
     fn from_json(body: Value) -> Result<UserBody, ApiError> {
         let mut body = known::strip(body)?;
         old_spellings::rewrite(&mut body)?;
-        extract::deserialize_body(body)
+        deserialize_body(body)
     }
 }
 

@@ -8,8 +8,9 @@ use serde_json::Value;
 
 use super::{Base, JsonRecord, OUTPUT_ONLY, named_body};
 use crate::error::ApiError;
-use crate::rest::extract::{FromJsonBody, deserialize_body};
-use crate::rest::json::{Filesystem, is_unset, known};
+use crate::json::body::{FromJsonBody, deserialize_body};
+use crate::json::known;
+use crate::json::user::{Filesystem, is_unset};
 use crate::service::folders::folder_usage;
 use crate::service::omitted::OmittedFields;
 use crate::service::record_input::FolderInput;

@@ -5,12 +5,12 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::super::extract::{FromJsonBody, deserialize_body};
-use super::super::json::known;
-use super::super::json::{Nothing, Totp};
 use super::{Base, JsonRecord, OUTPUT_ONLY};
 use crate::access::PERMISSIONS;
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
+use crate::json::known;
+use crate::json::user::{Nothing, Totp};
 use crate::service::checks::{PasswordKind, is_lock};
 use crate::service::omitted::OmittedFields;
 use crate::service::record_input::AdminInput;

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{MembershipBody, PermissionName, RulesShown, Totp, is_unset};
 use crate::clock::wall_ms;
-use crate::rest::shape::MountShown;
+use crate::json::shape::MountShown;
 use crate::service::{Service, request_context};
 
 /// A user, with its own values. A member also has `effective`, which includes the values of its groups.

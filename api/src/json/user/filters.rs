@@ -5,9 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::known;
 use super::rules::{AccessTimeJson, MountBody, PatternsJson, RetentionJson, flag};
 use crate::error::ApiError;
+use crate::json::known;
 use crate::service::omitted::OmittedFields;
 use crate::service::rule_input::MIB;
 

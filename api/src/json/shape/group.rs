@@ -8,12 +8,13 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::super::extract::{FromJsonBody, deserialize_body};
-use super::super::json::{
-    Filesystem, FiltersBody, MountBody, PermissionName, RulesShown, Totp, TransferLimits, known, permissions_shown,
-};
 use super::{JsonRecord, MountShown, OUTPUT_ONLY, named_body};
 use crate::error::ApiError;
+use crate::json::body::{FromJsonBody, deserialize_body};
+use crate::json::known;
+use crate::json::user::{
+    Filesystem, FiltersBody, MountBody, PermissionName, RulesShown, Totp, TransferLimits, permissions_shown,
+};
 use crate::service::groups::in_settings;
 use crate::service::omitted::OmittedFields;
 use crate::service::record_input::GroupInput;

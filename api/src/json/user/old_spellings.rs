@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::known::is_empty;
 use crate::error::ApiError;
+use crate::json::known::is_empty;
 
 /// Rewrites a request's old fields into today's.
 pub(super) fn rewrite(body: &mut Value) -> Result<(), ApiError> {

@@ -4,6 +4,7 @@ mod admin;
 mod folder;
 mod group;
 
+use flotilla_auth::name;
 use flotilla_model::{Ceilings, LogIndex, Name, Record, RecordKind, RequestId, RoleSpec, State};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
@@ -13,8 +14,8 @@ pub(crate) use self::folder::MountShown;
 pub use self::folder::folder_of_json;
 pub(crate) use self::group::GroupBody;
 pub use self::group::group_of_json;
-use super::extract::{FromJsonBody, deserialize_body};
-use super::json::known;
+use super::body::{FromJsonBody, deserialize_body};
+use super::known;
 use crate::error::ApiError;
 use crate::service::omitted::OmittedFields;
 use crate::service::records::RecordPolicy;
@@ -71,10 +72,19 @@ pub(crate) async fn replace<S: JsonRecord>(
     service.edit_record(caller, id, &name, expected, edit).await
 }
 
+/// Returns the plural name of a record type, such as `admins`, as used in URLs and dumps.
+pub(crate) fn path<S: JsonRecord>() -> String {
+    format!("{}s", S::KIND.word())
+}
+
+pub(crate) fn parse_name<S: JsonRecord>(name: &str) -> Result<Name, ApiError> {
+    name::record_name(name).map_err(|error| ApiError::field(S::KEY, error.reason))
+}
+
 /// Parses the body of a request that creates a record, and the name in it.
 fn named_body<S: JsonRecord>(text: &str) -> Result<(Name, S::Body), ApiError> {
     let body = S::Body::from_json(serde_json::from_str(text).map_err(|error| ApiError::field(S::KIND.word(), error))?)?;
-    Ok((super::records::parse_name::<S>(S::name(&body))?, body))
+    Ok((parse_name::<S>(S::name(&body))?, body))
 }
 
 /// The record fields that only the server sets. They are ignored in requests, so that a client can send back a record
