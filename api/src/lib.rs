@@ -16,6 +16,7 @@ mod requests;
 pub mod rest;
 pub mod server;
 pub mod service;
+pub mod sources;
 
 pub use access::Verb;
 pub use error::{ApiError, Code};

@@ -12,20 +12,17 @@ pub mod checks;
 pub mod cluster;
 pub mod connections;
 mod cuts;
-pub mod directories;
 pub mod download;
 pub mod dry_run;
-pub mod dumps;
 pub mod events;
 pub mod filesystem;
 pub mod folders;
-mod foreign_homes;
-mod group_members;
+pub(crate) mod foreign_homes;
+pub(crate) mod group_members;
 pub mod groups;
 mod home_folders;
 mod host_keys;
 pub(crate) mod identity;
-pub(crate) mod imports;
 pub mod input;
 pub mod links;
 pub(crate) mod login_methods;
@@ -61,6 +58,7 @@ mod throttle;
 pub mod tokens;
 pub mod totp;
 pub(crate) mod unsupported;
+mod unused_passwords;
 pub mod uploads;
 mod user_names;
 pub mod user_search;
@@ -87,7 +85,7 @@ use self::throttle::Throttle;
 use crate::error::{ApiError, Code};
 
 /// How long a write or a linearizable read may wait for a quorum.
-const DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 /// How long to wait for a read barrier in operations that also work without a quorum, such as reading the status. After
 /// this time, the caller is authenticated against the local state.
 const STATUS_BARRIER: Duration = Duration::from_secs(1);
@@ -191,7 +189,7 @@ pub struct Service {
     hashing: tokio::sync::Semaphore,
     /// Allows only one check of imported users' home folders at a time, so that a hung network share blocks only one
     /// thread.
-    folder_checks: Arc<tokio::sync::Semaphore>,
+    pub(crate) folder_checks: Arc<tokio::sync::Semaphore>,
     /// Verifies admin passwords.
     verifier: Verifier,
     decoys: Decoys,
@@ -203,7 +201,7 @@ pub struct Service {
     vault: Option<Arc<dyn vault::Vault>>,
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
     /// The node's session core. It is `None` only in tests.
-    core: Option<Arc<flotilla_session::Core>>,
+    pub(crate) core: Option<Arc<flotilla_session::Core>>,
     /// What the node's FTP listeners offer. It is `None` only in tests.
     ftp: Option<dry_run::FtpOffer>,
     lacks_portal: bool,
@@ -447,7 +445,7 @@ fn home_dir(storages: &[(StorageName, PathBuf)], root: &Root) -> String {
 }
 
 /// The maximum number of concurrent proposals per request.
-const MAX_CONCURRENT_PROPOSALS: usize = 32;
+pub(crate) const MAX_CONCURRENT_PROPOSALS: usize = 32;
 
 /// Runs `change` on the items concurrently and merges the outcomes. Stops at the first error.
 pub(crate) async fn change_each<T, F: Future<Output = Result<Option<AppliedChange>, ApiError>>>(

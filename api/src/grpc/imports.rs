@@ -18,8 +18,8 @@ use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_token};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::imports::{PlanBase, StepsOutcome, stale};
 use crate::service::logins::numbers;
+use crate::sources::imports::{PlanBase, StepsOutcome, stale};
 
 /// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";

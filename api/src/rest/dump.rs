@@ -16,10 +16,10 @@ use super::reply::{self, JsonResponse, Message};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::{ApiError, Code};
 use crate::service::download::Download;
-use crate::service::dumps::{
+use crate::service::{Caller, Service};
+use crate::sources::dumps::{
     DumpInput, DumpShown, LoadMode, LoadOptions, MAX_RECORDS_WITH_ID, ScanAfterLoad, SftpgoOptions,
 };
-use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]

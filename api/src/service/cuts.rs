@@ -36,7 +36,7 @@ impl Service {
 
     /// Waits for `nodes` to confirm that they closed the sessions revoked up to `index`, and returns the nodes that
     /// time out. A node whose lease has expired has no sessions left and is omitted.
-    pub(super) async fn unconfirmed_by(&self, nodes: &[NodeId], index: LogIndex) -> Vec<NodeId> {
+    pub(crate) async fn unconfirmed_by(&self, nodes: &[NodeId], index: LogIndex) -> Vec<NodeId> {
         if nodes.is_empty() {
             return Vec::new();
         }

@@ -13,7 +13,7 @@ pub use self::address::FtpOffer;
 use crate::clock::wall_ms;
 
 /// Returns the state that `command` would lead to. A clone is cheap, because it shares the tables' rows.
-pub(super) fn apply_to_clone(state: &State, id: CommandId, command: Command) -> Result<State, Refusal> {
+pub(crate) fn apply_to_clone(state: &State, id: CommandId, command: Command) -> Result<State, Refusal> {
     command.check_bounds()?;
     let commands = vec![Envelope { id, actor: "dry run".into(), command }];
     let entry = Entry { time: state.time(), wall: WallTime(wall_ms()), commands };

@@ -74,7 +74,7 @@ impl<T> From<T> for WithSecret<T> {
     }
 }
 
-pub(super) fn is_local(filesystem: &Value) -> bool {
+pub(crate) fn is_local(filesystem: &Value) -> bool {
     filesystem["provider"].is_null() || filesystem["provider"] == 0
 }
 

@@ -127,7 +127,7 @@ pub fn folder_usage(state: &State, folder: &FolderSpec) -> (u64, u64) {
     (used.bytes.unsigned_abs(), used.files.unsigned_abs())
 }
 
-pub(super) fn place(state: &State, name: &Name, spec: &mut FolderSpec, location: &Root) {
+pub(crate) fn place(state: &State, name: &Name, spec: &mut FolderSpec, location: &Root) {
     let (root, subpath) = state.place_folder(name, location);
     (spec.root, spec.subpath) = (Some(root), subpath);
 }

@@ -11,7 +11,7 @@ const SAMPLE: usize = 16;
 
 /// Returns a user of another tenant whose home equals or contains `home`. A tenant can claim any unused folder at the
 /// top of a storage, also one that is meant to hold the homes of others.
-pub(super) fn other_tenant<'a>(state: &'a State, home: &Root, role: Option<&Name>) -> Option<&'a Arc<User>> {
+pub(crate) fn other_tenant<'a>(state: &'a State, home: &Root, role: Option<&Name>) -> Option<&'a Arc<User>> {
     let around = std::iter::once(home.clone()).chain(home.ancestors());
     let mut claimable = around.filter(|root| !root.path().is_empty() && !root.is_on_own_store());
     claimable.find_map(|root| resident(state, &root, |other| other.role.is_some() && other.role.as_ref() != role))

@@ -15,7 +15,7 @@ use crate::error::{ApiError, Code};
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the state in which all members have a change of a group. Fails if the change no longer fits a member.
-pub(super) async fn try_on_members(state: &State, put: Put<GroupSpec>) -> Result<State, ApiError> {
+pub(crate) async fn try_on_members(state: &State, put: Put<GroupSpec>) -> Result<State, ApiError> {
     let state = state.clone();
     let tried = tokio::task::spawn_blocking(move || state.try_group(&put, WallTime(wall_ms()))).await;
     Ok(tried.map_err(|error| ApiError::new(Code::Internal, error.to_string()))??)

@@ -108,7 +108,7 @@ impl Service {
 }
 
 /// Converts a request's fields to a group whose settings are not in force.
-pub(super) fn dormant_group(state: &State, input: &GroupInput) -> Result<GroupSpec, ApiError> {
+pub(crate) fn dormant_group(state: &State, input: &GroupInput) -> Result<GroupSpec, ApiError> {
     let mut rules = rule_input::normalize_all(&input.rules)?;
     Ok(GroupSpec {
         description: input.description.clone(),
@@ -120,7 +120,7 @@ pub(super) fn dormant_group(state: &State, input: &GroupInput) -> Result<GroupSp
 }
 
 /// Returns the name and value of each setting of a dormant group, and nothing for any other group.
-pub(super) fn dormant_settings(group: &GroupSpec) -> Vec<(&'static str, String)> {
+pub(crate) fn dormant_settings(group: &GroupSpec) -> Vec<(&'static str, String)> {
     if !group.is_dormant() {
         return Vec::new();
     }

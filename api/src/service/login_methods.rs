@@ -33,7 +33,7 @@ pub(crate) fn normalize(mut denied: Vec<String>, feature_level: u32) -> Result<V
 }
 
 /// Warns of a list that seems to leave two steps open, but closes SSH.
-pub(super) fn warn_if_locked(state: &State, username: &Username, filters: &Filters) {
+pub(crate) fn warn_if_locked(state: &State, username: &Username, filters: &Filters) {
     if !is_ambiguous(filters) {
         return;
     }

@@ -69,7 +69,7 @@ impl Service {
 
     /// Fails if the cluster's feature level is below `level`, as it is until all nodes have been upgraded. `what` names
     /// the requested feature in the error message.
-    pub(super) fn require_feature_level(&self, level: u32, what: &str) -> Result<(), ApiError> {
+    pub(crate) fn require_feature_level(&self, level: u32, what: &str) -> Result<(), ApiError> {
         if self.local_state().feature_level() >= level {
             return Ok(());
         }
@@ -78,7 +78,7 @@ impl Service {
         Err(ApiError::new(Code::Conflict, text))
     }
 
-    pub(super) fn vault(&self) -> Result<&Arc<dyn Vault>, ApiError> {
+    pub(crate) fn vault(&self) -> Result<&Arc<dyn Vault>, ApiError> {
         self.vault.as_ref().ok_or_else(|| ApiError::new(Code::Unsupported, "this node holds no cluster key"))
     }
 

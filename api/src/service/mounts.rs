@@ -46,7 +46,7 @@ pub(super) fn mounts_of(change: &mut UserChange) -> &mut [Mount] {
 
 /// The limits that mounts request for their folder. 0 leaves a limit as it is.
 #[derive(Clone, Copy, Default)]
-pub(super) struct RequestedQuota {
+pub(crate) struct RequestedQuota {
     size: u64,
     files: u64,
 }
@@ -111,7 +111,7 @@ impl Service {
     }
 
     /// Refuses a command that is invalid in every state, or that older nodes cannot read.
-    pub(super) fn check_command(&self, command: &Command) -> Result<(), ApiError> {
+    pub(crate) fn check_command(&self, command: &Command) -> Result<(), ApiError> {
         command.check_bounds()?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))
     }

@@ -13,7 +13,7 @@ pub(crate) const MIB: u64 = 1 << 20;
 
 impl Service {
     /// Fails if some member could not read these rules.
-    pub(super) fn require_readable(&self, rules: &Rules) -> Result<(), ApiError> {
+    pub(crate) fn require_readable(&self, rules: &Rules) -> Result<(), ApiError> {
         if rules.has_portal_rules() {
             self.require_feature_level(flotilla_model::level::PORTAL, "the portal")
         } else if rules.has_ftp_quirks() {

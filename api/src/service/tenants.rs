@@ -42,7 +42,7 @@ impl Service {
     }
 
     /// Returns a command for each former home of another role that `command` would give out, and that is empty.
-    pub(super) async fn releases(&self, command: &Command) -> Vec<Command> {
+    pub(crate) async fn releases(&self, command: &Command) -> Vec<Command> {
         let (state, mut releases) = (self.local_state(), Vec::new());
         let Some(core) = &self.core else { return releases };
         for (home, role) in state.homes_to_inspect(command) {

@@ -148,7 +148,7 @@ impl Service {
         Ok(NewTotp { sealed: sealed.map_err(|why| ApiError::new(Code::Internal, why))?, protocols, used_step: 0 })
     }
 
-    pub(super) fn codes(&self) -> Result<&Codes, ApiError> {
+    pub(crate) fn codes(&self) -> Result<&Codes, ApiError> {
         self.codes.as_deref().ok_or_else(|| ApiError::new(Code::Internal, "this node has no cluster key"))
     }
 }

@@ -106,7 +106,7 @@ impl Service {
     }
 
     /// Creates a user without the warning about credentials, which would crowd out a dump's other warnings.
-    pub(super) async fn store_new_user(
+    pub(crate) async fn store_new_user(
         &self,
         caller: &Caller,
         id: Option<RequestId>,

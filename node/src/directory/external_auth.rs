@@ -3,7 +3,7 @@
 use anyhow::Result;
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use flotilla_api::service::directories::Answer;
+use flotilla_api::sources::directories::Answer;
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::Question;
 use serde_json::{Map, Value, json};

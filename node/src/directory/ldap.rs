@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
-use flotilla_api::service::directories::{Answer, Entry};
+use flotilla_api::sources::directories::{Answer, Entry};
 use flotilla_session::credentials::directory::Question;
 use futures::FutureExt;
 use hyper_rustls::ConfigBuilderExt;

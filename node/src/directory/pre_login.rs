@@ -5,7 +5,7 @@ use std::sync::Weak;
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use flotilla_api::Service;
-use flotilla_api::service::directories::Answer;
+use flotilla_api::sources::directories::Answer;
 use flotilla_auth::name::folded;
 use flotilla_session::credentials::directory::Question;
 use flotilla_sql_import::columns::LOOKUP_VARIABLE;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use async_trait::async_trait;
-use flotilla_api::service::directories::Answer;
+use flotilla_api::sources::directories::Answer;
 use flotilla_auth::PublicKey;
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::Question;

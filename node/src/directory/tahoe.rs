@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
-use flotilla_api::service::directories::Answer;
+use flotilla_api::sources::directories::Answer;
 use flotilla_session::credentials::directory::Question;
 use serde_json::{Value, json};
 

@@ -10,10 +10,10 @@ use super::revocations::check_imported;
 use super::{GrpcAdapter, bounded, plan_base};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::imports::settle::settle_ascii;
-use crate::service::imports::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 use crate::service::preview::flaws_of_settings;
 use crate::service::vault::PasswordMarker;
+use crate::sources::imports::settle::settle_ascii;
+use crate::sources::imports::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 
 impl GrpcAdapter {
     pub(super) async fn verdicts(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Bytes, to_bytes};
-use flotilla_api::service::dumps::{
+use flotilla_api::sources::dumps::{
     DumpInput, LoadMode, LoadOptions, LoadOutcome, MAX_DUMP_BYTES, ScanAfterLoad, SectionCounts, SftpgoOptions,
 };
 use flotilla_api::{ApiError, Code};

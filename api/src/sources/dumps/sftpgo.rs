@@ -12,8 +12,8 @@ use super::validate::in_row;
 use super::{DumpInput, LoadMode, LoadOptions};
 use crate::error::ApiError;
 use crate::json::shape::JsonRecord;
-use crate::service::imports::settle::settle_ascii;
 use crate::service::{Caller, Service};
+use crate::sources::imports::settle::settle_ascii;
 
 const MAX_NOTES: usize = 1_000;
 

@@ -66,7 +66,7 @@ impl Service {
 
     async fn first_link(&self, path: &str) -> Result<Option<Link>, ApiError> {
         let Ok(root) = self.root_of(path) else { return Ok(None) };
-        let Some((_, base)) = self.storages.iter().find(|(name, _)| *name == root.storage).cloned() else {
+        let Some((_, base)) = self.storage_folders().iter().find(|(name, _)| *name == root.storage).cloned() else {
             return Ok(None);
         };
         let look = async {

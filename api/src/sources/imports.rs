@@ -18,12 +18,12 @@ use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
 pub(crate) use self::plan::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 pub(crate) use self::run::{StepsOutcome, stale};
-use super::checks::PasswordKind;
-use super::input::UserInput;
-use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::json::user::user_of_json;
+use crate::service::checks::PasswordKind;
+use crate::service::input::UserInput;
+use crate::service::{Caller, Service};
 
 /// The preconditions of a plan for importing users. The plan is valid only for this cluster and this import source, and
 /// only while `follows` identifies the latest import from that source.

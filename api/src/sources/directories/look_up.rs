@@ -4,7 +4,7 @@ use flotilla_auth::name;
 use flotilla_model::command::DirectoryCommand;
 use flotilla_model::{Command, DirectoryLink, KeyFingerprint, Membership, RequestId, State, Status, User};
 use flotilla_proto::admin::v1;
-use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, Finding};
+use flotilla_session::credentials::directory::{DirectoryVerdict, Finding};
 
 use crate::access::Verb;
 use crate::error::ApiError;
@@ -63,12 +63,6 @@ impl Service {
             }
         }
         Err(not_found())
-    }
-
-    /// Returns the directory of a user, or all directories for a name without a record.
-    pub(super) fn directories_for(&self, user: Option<&User>) -> Vec<&dyn Directory> {
-        let all = self.core.iter().flat_map(|core| core.directories()).map(|one| &*one.directory as &dyn Directory);
-        all.filter(|directory| user.is_none_or(|user| directory.checks(user))).collect()
     }
 
     fn describe_finding(&self, row: &mut v1::DirectoryFinding, state: &State, finding: Finding) {

@@ -10,7 +10,7 @@ use super::Verdict;
 use super::records::group_verdict;
 use crate::error::ApiError;
 use crate::service::Service;
-use crate::service::directories::denials_for_limits;
+use crate::sources::directories::denials_for_limits;
 
 /// The fields that decide no access, so a fault in them hides no revocation. Credentials are compared elsewhere.
 const HARMLESS_FIELDS: [&str; 12] = [

@@ -76,7 +76,7 @@ fn narrow_portal(state: &State, filters: &mut serde_json::Map<String, Value>) {
 }
 
 /// Returns the entries of `web_client` that close what the unserved limits among these filters restrict.
-pub(in crate::service) fn denials_for_limits(filters: &serde_json::Map<String, Value>) -> Vec<&'static str> {
+pub(in crate::sources) fn denials_for_limits(filters: &serde_json::Map<String, Value>) -> Vec<&'static str> {
     let limits = [("max_shares_expiration", "shares-disabled"), ("password_strength", "password-change-disabled")];
     let is_set = |name: &str| filters.get(name).and_then(Value::as_u64).is_some_and(|limit| limit > 0);
     limits.into_iter().filter(|(name, _)| is_set(name)).map(|(_, denial)| denial).collect()

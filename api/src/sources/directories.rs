@@ -11,7 +11,7 @@ mod user_json;
 use std::collections::BTreeMap;
 
 use flotilla_model::command::DirectoryCommand;
-use flotilla_model::{Command, Name, RequestId, State, User, UserPatch, Username};
+use flotilla_model::{Command, Name, RequestId, State, User};
 use flotilla_proto::admin::v1;
 use flotilla_session::credentials::directory::MonitoredDirectory;
 
@@ -19,9 +19,9 @@ pub use self::answer::{Answer, Entry};
 pub use self::bounds::DirectoryBounds;
 pub use self::round::AnswerOutcome;
 pub(super) use self::user_json::denials_for_limits;
-use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
+use crate::service::{AppliedChange, Caller, Service};
 
 const MAX_EDITED_USERS: usize = 100;
 
@@ -50,26 +50,6 @@ impl Service {
     pub fn import_columns(&self, directory: &str) -> Option<BTreeMap<String, String>> {
         let source = Name::parse(directory).ok()?;
         Some(self.local_state().source_columns(&source)?.columns.clone())
-    }
-
-    /// Fails if `patch` changes nothing but a password that never counts.
-    pub(super) fn refuse_unused_password(
-        &self,
-        caller: &Caller,
-        username: &Username,
-        patch: &UserPatch,
-    ) -> Result<(), ApiError> {
-        let alone = UserPatch { password_hash: patch.password_hash.clone(), ..UserPatch::default() };
-        let state = self.local_state();
-        let user =
-            state.user(username).filter(|user| caller.sees(user) && alone.password_hash.is_some() && *patch == alone);
-        user.and_then(|user| self.unused_password(user)).map_or(Ok(()), |why| Err(ApiError::field("password", why)))
-    }
-
-    /// Returns why the stored password of a user never counts, if that is so.
-    pub(super) fn unused_password(&self, user: &User) -> Option<String> {
-        let directory = self.directories_for(Some(user)).into_iter().find(|one| one.replaces_passwords())?.name();
-        Some(format!("directory {directory} checks this user's password, so change it there"))
     }
 }
 

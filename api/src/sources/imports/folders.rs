@@ -26,7 +26,7 @@ impl Service {
     pub(crate) async fn find_folders(&self, paths: Vec<String>) -> Vec<(Option<StorageName>, FolderStatus)> {
         let roots = Vec::from_iter(paths.iter().map(|path| self.root_of(path).ok()));
         let names = Vec::from_iter(roots.iter().map(|root| Some(root.as_ref()?.storage.clone())));
-        let storages = self.storages.clone();
+        let storages = self.storage_folders().to_vec();
         let find = move |root: Option<Root>| {
             let root = root?;
             let (_, base) = storages.iter().find(|(name, _)| *name == root.storage)?;
