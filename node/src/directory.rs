@@ -16,7 +16,7 @@ use anyhow::{Context, Result, anyhow};
 use async_trait::async_trait;
 use flotilla_api::Service;
 use flotilla_api::service::preview::flaws_of_settings;
-use flotilla_api::sources::directories::{Answer, AnswerOutcome, DirectoryBounds};
+use flotilla_api::sources::directories::{Answer, AnswerOutcome, DirectoryBounds, DirectoryLogins};
 use flotilla_auth::password::MAX_PASSWORD_BYTES;
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, Finding, LoginUnavailable, Question};
@@ -213,7 +213,9 @@ impl Configured {
         let service = self.service.upgrade().context("this node is shutting down")?;
         let ask = async {
             let _permit = self.permits.acquire().await?;
-            self.source.ask(question, question.user.map(|user| service.user_for_directory(user))).await
+            self.source
+                .ask(question, question.user.map(|user| DirectoryLogins::new(&service).user_for_directory(user)))
+                .await
         };
         let reply = tokio::time::timeout_at(deadline, ask).await;
         let answer =
@@ -221,7 +223,7 @@ impl Configured {
                 Reply::No(why) => return Ok(AnswerOutcome::Decided(self.bounds.refused(why))),
                 Reply::User(answer) => last.insert(*answer),
             };
-        let outcome = service.accept_answer(&self.bounds, question, answer).await;
+        let outcome = DirectoryLogins::new(&service).accept_answer(&self.bounds, question, answer).await;
         outcome.map_err(|error| anyhow!("the answer was not stored: {}", error.message))
     }
 

@@ -6,6 +6,7 @@ use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
+use crate::sources::directories::DirectoryLogins;
 
 #[flotilla_macros::async_impl]
 impl Directories for GrpcAdapter {
@@ -13,7 +14,7 @@ impl Directories for GrpcAdapter {
         &self,
         request: Request<v1::ListDirectoriesRequest>,
     ) -> Result<Response<v1::ListDirectoriesResponse>, Status> {
-        let directories = self.service.directories(&caller(&request)?).await?;
+        let directories = DirectoryLogins::new(&self.service).directories(&caller(&request)?).await?;
         Ok(answer(self.service.applied_index(), v1::ListDirectoriesResponse { directories }))
     }
 
@@ -21,7 +22,9 @@ impl Directories for GrpcAdapter {
         &self,
         request: Request<v1::CheckDirectoriesRequest>,
     ) -> Result<Response<v1::CheckDirectoriesResponse>, Status> {
-        let findings = self.service.check_directories(&caller(&request)?, &request.get_ref().username).await?;
+        let findings = DirectoryLogins::new(&self.service)
+            .check_directories(&caller(&request)?, &request.get_ref().username)
+            .await?;
         Ok(answer(self.service.applied_index(), v1::CheckDirectoriesResponse { findings }))
     }
 
@@ -31,7 +34,9 @@ impl Directories for GrpcAdapter {
     ) -> Result<Response<v1::LinkDirectoryUserResponse>, Status> {
         let caller = caller(&request)?;
         let v1::LinkDirectoryUserRequest { username, login, request_id: request } = request.into_inner();
-        let changed = self.service.link_directory_user(&caller, request_id(&request)?, &username, &login).await?;
+        let changed = DirectoryLogins::new(&self.service)
+            .link_directory_user(&caller, request_id(&request)?, &username, &login)
+            .await?;
         Ok(answer(changed.index, v1::LinkDirectoryUserResponse { result: Some(result(&changed)) }))
     }
 
@@ -41,7 +46,8 @@ impl Directories for GrpcAdapter {
     ) -> Result<Response<v1::ResetDirectoryUserResponse>, Status> {
         let caller = caller(&request)?;
         let v1::ResetDirectoryUserRequest { username, request_id: request } = request.into_inner();
-        let changed = self.service.reset_directory_user(&caller, request_id(&request)?, &username).await?;
+        let changed =
+            DirectoryLogins::new(&self.service).reset_directory_user(&caller, request_id(&request)?, &username).await?;
         Ok(answer(changed.index, v1::ResetDirectoryUserResponse { result: Some(result(&changed)) }))
     }
 }

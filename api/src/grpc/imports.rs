@@ -19,7 +19,7 @@ use super::reply::{answer, caller, page_after, page_token};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::logins::numbers;
-use crate::sources::imports::{PlanBase, StepsOutcome, stale};
+use crate::sources::imports::{Importer, PlanBase, StepsOutcome, stale};
 
 /// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";
@@ -35,7 +35,7 @@ impl Imports for GrpcAdapter {
         &self,
         request: Request<v1::ListSourcesRequest>,
     ) -> Result<Response<v1::ListSourcesResponse>, Status> {
-        let state = self.service.import_state(&caller(&request)?)?;
+        let state = self.importer().import_state(&caller(&request)?)?;
         let sources = state.sources().map(|source| source_message(&state, source)).collect();
         Ok(answer(state.applied_index(), v1::ListSourcesResponse { sources }))
     }
@@ -44,11 +44,12 @@ impl Imports for GrpcAdapter {
         &self,
         request: Request<v1::PreparePlanRequest>,
     ) -> Result<Response<v1::PreparePlanResponse>, Status> {
-        let state = self.service.import_state(&caller(&request)?)?;
+        let state = self.importer().import_state(&caller(&request)?)?;
         let PlanBase { cluster_id, source, follows, sealed_key } =
-            self.service.plan_base(&state, source(&request.get_ref().source)?)?;
+            self.importer().plan_base(&state, source(&request.get_ref().source)?)?;
         // A directory with the source's name looks up its new rows.
-        let login_hooks = Vec::from_iter(self.service.login_hooks().into_iter().filter(|name| name != source.as_str()));
+        let login_hooks =
+            Vec::from_iter(self.importer().login_hooks().into_iter().filter(|name| name != source.as_str()));
         let merges = state.feature_level() >= MERGES_IMPORTS;
         let revokes_rights = state.feature_level() >= IMPORT_REVOCATIONS;
         let source_columns = state.source_columns(&source).map(|row| row.columns.clone()).unwrap_or_default();
@@ -74,7 +75,7 @@ impl Imports for GrpcAdapter {
         &self,
         request: Request<v1::JudgeRowsRequest>,
     ) -> Result<Response<v1::JudgeRowsResponse>, Status> {
-        let state = self.service.import_state(&caller(&request)?)?;
+        let state = self.importer().import_state(&caller(&request)?)?;
         Ok(answer(state.applied_index(), self.verdicts(State::clone(&state), request.into_inner()).await?))
     }
 
@@ -82,7 +83,7 @@ impl Imports for GrpcAdapter {
         &self,
         request: Request<v1::ListImportedRequest>,
     ) -> Result<Response<v1::ListImportedResponse>, Status> {
-        let state = self.service.import_state(&caller(&request)?)?;
+        let state = self.importer().import_state(&caller(&request)?)?;
         let source = source(&request.get_ref().source)?;
         let after = page_after(LIST, &request.get_ref().page_token, name::username)?;
         let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(PAGE).map(AsRef::as_ref).collect();
@@ -109,8 +110,8 @@ impl Imports for GrpcAdapter {
         &self,
         request: Request<v1::FindFoldersRequest>,
     ) -> Result<Response<v1::FindFoldersResponse>, Status> {
-        let index = self.service.import_state(&caller(&request)?)?.applied_index();
-        let found = self.service.find_folders(bounded("paths", request.into_inner().paths)?).await;
+        let index = self.importer().import_state(&caller(&request)?)?.applied_index();
+        let found = self.importer().find_folders(bounded("paths", request.into_inner().paths)?).await;
         let folders = found.into_iter().map(|(storage, found)| v1::find_folders_response::Folder {
             storage: storage.map(String::from).unwrap_or_default(),
             exists: found.exists,
@@ -125,13 +126,13 @@ impl Imports for GrpcAdapter {
         let base = plan_base(base)?;
         let (source, plan) =
             (base.source.clone(), plan.try_into().map_err(|_| ApiError::field("plan", "not 32 bytes"))?);
-        self.service.begin_run(&caller, base, plan, to_create).await?;
+        self.importer().begin_run(&caller, base, plan, to_create).await?;
         Ok(self.run(&source, StepsOutcome::default()))
     }
 
     async fn advance_run(&self, request: Request<v1::AdvanceRunRequest>) -> Result<Response<v1::RunResponse>, Status> {
         let caller = caller(&request)?;
-        let state = self.service.import_state(&caller)?;
+        let state = self.importer().import_state(&caller)?;
         let request = request.into_inner();
         let (source, step) = (source(&request.source)?, request.step());
         let steps = self.steps(&source, step, bounded("rows", request.rows)?).await?;
@@ -141,35 +142,41 @@ impl Imports for GrpcAdapter {
                 ..StepsOutcome::default()
             },
             Step::Records => {
-                self.service
+                self.importer()
                     .import_records(&caller, &source, request.run, &bounded("records", request.records)?)
                     .await?
             }
-            Step::Report => {
-                self.service.report_round(&caller, &source, &request.failure).await.map(|()| StepsOutcome::default())?
-            }
+            Step::Report => self
+                .importer()
+                .report_round(&caller, &source, &request.failure)
+                .await
+                .map(|()| StepsOutcome::default())?,
             Step::Follow => {
-                self.service.expect_rounds(&caller, &source, request.period_ms).await?;
+                self.importer().expect_rounds(&caller, &source, request.period_ms).await?;
                 StepsOutcome::default()
             }
             Step::NoteColumns => {
                 let steps = vec![RunStep::NoteColumns(request.source_columns)];
-                self.service.advance_run(&caller, &source, request.run, steps).await?
+                self.importer().advance_run(&caller, &source, request.run, steps).await?
             }
-            _ => self.service.advance_run(&caller, &source, request.run, steps).await?,
+            _ => self.importer().advance_run(&caller, &source, request.run, steps).await?,
         };
         Ok(self.run(&source, advanced))
     }
 }
 
 impl GrpcAdapter {
+    fn importer(&self) -> Importer<'_> {
+        Importer::new(&self.service)
+    }
+
     async fn steps(&self, source: &Name, step: Step, rows: Vec<v1::PlannedRow>) -> Result<Vec<RunStep>, ApiError> {
         use futures::future::try_join_all;
         Ok(match step {
             Step::Unspecified => return Err(ApiError::field("step", "missing")),
-            Step::Stage => {
-                self.service.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?)
-            }
+            Step::Stage => self
+                .importer()
+                .staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?),
             Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
             Step::Suspend | Step::NoteOverdue | Step::Resume => {
                 rows.into_iter().map(|row| suspension_step(step, row)).collect::<Result<_, _>>()?
@@ -203,7 +210,7 @@ impl GrpcAdapter {
     }
 
     async fn planned_user(&self, row: &v1::PlannedRow) -> Result<(ImportedUser, UserSecrets), ApiError> {
-        self.service.imported_user(&row.user_json, |_| row.password_mark[..].try_into().ok()).await
+        self.importer().imported_user(&row.user_json, |_| row.password_mark[..].try_into().ok()).await
     }
 
     fn run(&self, source: &Name, advanced: StepsOutcome) -> Response<v1::RunResponse> {

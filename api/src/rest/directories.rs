@@ -13,6 +13,7 @@ use super::extract::QueryParams;
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::service::{Caller, Service};
+use crate::sources::directories::DirectoryLogins;
 
 /// A service that checks logins, as the answering node finds it.
 #[derive(Serialize, JsonSchema)]
@@ -43,7 +44,7 @@ pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<JsonResponse<Vec<DirectoryShown>>, ErrorResponse> {
-    let directories = service.directories(&caller).await?;
+    let directories = DirectoryLogins::new(&service).directories(&caller).await?;
     Ok(JsonResponse::at(service.applied_index(), directories.into_iter().map(DirectoryShown::from).collect()))
 }
 
@@ -53,7 +54,10 @@ pub(super) async fn reset(
     id_header: RequestIdHeader,
     Path(username): Path<String>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    Ok(done(&service.reset_directory_user(&caller, id_header.request_id, &username).await?, "User handed back"))
+    Ok(done(
+        &DirectoryLogins::new(&service).reset_directory_user(&caller, id_header.request_id, &username).await?,
+        "User handed back",
+    ))
 }
 
 pub(super) async fn check(
@@ -61,7 +65,7 @@ pub(super) async fn check(
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
 ) -> Result<JsonResponse<Vec<v1::DirectoryFinding>>, ErrorResponse> {
-    let findings = service.check_directories(&caller, &username).await?;
+    let findings = DirectoryLogins::new(&service).check_directories(&caller, &username).await?;
     Ok(JsonResponse::at(service.applied_index(), findings))
 }
 
@@ -79,5 +83,8 @@ pub(super) async fn link(
     Path(username): Path<String>,
     QueryParams(LinkQuery { login }): QueryParams<LinkQuery>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    Ok(done(&service.link_directory_user(&caller, id_header.request_id, &username, &login).await?, "User linked"))
+    Ok(done(
+        &DirectoryLogins::new(&service).link_directory_user(&caller, id_header.request_id, &username, &login).await?,
+        "User linked",
+    ))
 }

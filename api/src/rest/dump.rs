@@ -18,7 +18,7 @@ use crate::error::{ApiError, Code};
 use crate::service::download::Download;
 use crate::service::{Caller, Service};
 use crate::sources::dumps::{
-    DumpInput, DumpShown, LoadMode, LoadOptions, MAX_RECORDS_WITH_ID, ScanAfterLoad, SftpgoOptions,
+    DumpInput, DumpShown, Dumps, LoadMode, LoadOptions, MAX_RECORDS_WITH_ID, ScanAfterLoad, SftpgoOptions,
 };
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -59,7 +59,7 @@ pub(super) async fn dump(
         };
         return Err(ApiError::new(Code::Unsupported, text).into());
     }
-    Ok(DumpResponse(service.dump(&caller, &query.scopes).await?))
+    Ok(DumpResponse(Dumps::new(&service).dump(&caller, &query.scopes).await?))
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -118,6 +118,6 @@ pub(super) async fn load(
         checked_by: query.checked_by,
     };
     let options = LoadOptions { mode, scan, home: query.home, sftpgo };
-    let loaded = service.load_dump(&caller, id_header.request_id, body, options).await?;
+    let loaded = Dumps::new(&service).load_dump(&caller, id_header.request_id, body, options).await?;
     Ok(reply::loaded(&loaded.changed, "Data restored", loaded.without_effect, loaded.notes))
 }

@@ -25,11 +25,20 @@ use crate::service::{AppliedChange, Caller, Service};
 
 const MAX_EDITED_USERS: usize = 100;
 
-impl Service {
+/// Stores the directories' answers as users, and lets admins inspect and link them.
+pub struct DirectoryLogins<'a> {
+    service: &'a Service,
+}
+
+impl<'a> DirectoryLogins<'a> {
+    pub fn new(service: &'a Service) -> Self {
+        DirectoryLogins { service }
+    }
+
     /// Returns this node's directories in their order, and then those that only users name.
     pub async fn directories(&self, caller: &Caller) -> Result<Vec<v1::Directory>, ApiError> {
         caller.authorize(Verb::ListUsers)?;
-        let (state, core, caller) = (self.state(false).await?, self.core.clone(), caller.clone());
+        let (state, core, caller) = (self.service.state(false).await?, self.service.core.clone(), caller.clone());
         let walk = move || list(&state, core.as_ref().map_or(&[], |core| core.directories()), &caller);
         tokio::task::spawn_blocking(walk).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
     }
@@ -43,13 +52,13 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::ResetDirectoryUser)?;
         let reset = DirectoryCommand::Reset(flotilla_auth::name::username(username)?);
-        self.change(caller, id, Command::Directory(reset)).await
+        self.service.change(caller, id, Command::Directory(reset)).await
     }
 
     /// Returns the column of each field, if an import has the directory's name.
     pub fn import_columns(&self, directory: &str) -> Option<BTreeMap<String, String>> {
         let source = Name::parse(directory).ok()?;
-        Some(self.local_state().source_columns(&source)?.columns.clone())
+        Some(self.service.local_state().source_columns(&source)?.columns.clone())
     }
 }
 

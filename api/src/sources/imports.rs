@@ -34,13 +34,22 @@ pub(crate) struct PlanBase {
     pub sealed_key: Vec<u8>,
 }
 
-impl Service {
+/// Plans, runs and undoes imports.
+pub struct Importer<'a> {
+    service: &'a Service,
+}
+
+impl<'a> Importer<'a> {
+    pub fn new(service: &'a Service) -> Self {
+        Importer { service }
+    }
+
     /// Checks that the caller may import users, and returns the local state. That state is up to date, because
     /// authenticating the request already waited for a read barrier.
     pub fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
         caller.authorize(Verb::Import)?;
-        self.require_feature_level(IMPORTS, "an import")?;
-        Ok(self.local_state())
+        self.service.require_feature_level(IMPORTS, "an import")?;
+        Ok(self.service.local_state())
     }
 
     /// Validates an imported user by the same rules as a user created through the API. The password must already be a
@@ -53,11 +62,11 @@ impl Service {
         let mut json = self.unsealed_row(json)?;
         let totp = json.pointer_mut(secrets::TOTP).map(serde_json::Value::take).unwrap_or_default();
         let (username, input) = user_of_json(&json.to_string())?;
-        let made = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
+        let made = self.service.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
         let (mut spec, secrets) =
             (made.record, UserSecrets { filesystem: made.sealed, totp: self.imported_totp(&username, &totp)? });
         if !spec.rules.is_empty() || spec.home.is_on_own_store() || secrets != *UserSecrets::NONE {
-            self.require_feature_level(ACCOUNTS, "an import of rules, stores or one-time codes")?;
+            self.service.require_feature_level(ACCOUNTS, "an import of rules, stores or one-time codes")?;
         }
         let password = if self.drop_unused_password(&mut spec) { None } else { mark(username.as_str()) };
         Ok((ImportedUser { password, username, spec }, secrets))

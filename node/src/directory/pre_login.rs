@@ -5,7 +5,7 @@ use std::sync::Weak;
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use flotilla_api::Service;
-use flotilla_api::sources::directories::Answer;
+use flotilla_api::sources::directories::{Answer, DirectoryLogins};
 use flotilla_auth::name::folded;
 use flotilla_session::credentials::directory::Question;
 use flotilla_sql_import::columns::LOOKUP_VARIABLE;
@@ -67,7 +67,7 @@ impl PreLogin {
                 let mut command = program.command("SFTPGO_LOGIND", &facts);
 
                 let service = self.service.upgrade().context("this node is shutting down")?;
-                if let Some(columns) = service.import_columns(&self.name) {
+                if let Some(columns) = DirectoryLogins::new(&service).import_columns(&self.name) {
                     command.env(LOOKUP_VARIABLE, json!(columns).to_string());
                 }
                 program.run(command, "").await

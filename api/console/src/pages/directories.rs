@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::Verb;
+use flotilla_api::sources::directories::DirectoryLogins;
 use maud::{Markup, html};
 
 use crate::context::Context;
@@ -22,7 +23,7 @@ pub fn routes() -> Vec<Route> {
 }
 
 async fn show(cx: Arc<Context>) -> Outcome {
-    let directories = cx.service.directories(&cx.caller).await?;
+    let directories = DirectoryLogins::new(&cx.service).directories(&cx.caller).await?;
     let rows = html! {
         @for one in &directories {
             tr {
@@ -73,7 +74,7 @@ fn edited_row(cx: &Context, username: &str, fields: &[String]) -> Markup {
 
 async fn reset(cx: Arc<Context>) -> Outcome {
     let username = cx.form.get("user");
-    cx.service.reset_directory_user(&cx.caller, cx.request_id(), username).await?;
+    DirectoryLogins::new(&cx.service).reset_directory_user(&cx.caller, cx.request_id(), username).await?;
     Ok(Notice::good(format!("{username} follows its directory from the next login on."))
         .at(ui::url("/directories", &[])))
 }

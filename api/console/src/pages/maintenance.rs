@@ -9,6 +9,7 @@ use flotilla_api::backup::seal::BackupKey;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::date;
 use flotilla_api::service::download::Download;
+use flotilla_api::sources::dumps::Dumps;
 use flotilla_api::{ApiError, Verb};
 use maud::{Markup, html};
 
@@ -45,7 +46,7 @@ async fn backup(cx: Arc<Context>) -> Outcome {
 }
 
 async fn dump(cx: Arc<Context>) -> Outcome {
-    Ok(attachment(cx.service.dump(&cx.caller, "").await?, "json", "application/json"))
+    Ok(attachment(Dumps::new(&cx.service).dump(&cx.caller, "").await?, "json", "application/json"))
 }
 
 fn attachment(file: Download, extension: &str, media_type: &'static str) -> Reply {

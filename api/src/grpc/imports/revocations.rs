@@ -30,7 +30,7 @@ impl GrpcAdapter {
         if let Some(json) = &row.user_json {
             let is_another_user = round.trial.is_same_row(&username, row.created_at) == Some(false);
 
-            let result = match self.service.refused_user(round, user, json, &row.untold_fields).await {
+            let result = match self.importer().refused_user(round, user, json, &row.untold_fields).await {
                 _ if is_another_user => Err(round.doubt(user, "its row has another created_at")),
                 Ok(rights) => {
                     let (narrows, result) = round.check_refused(user, &rights);

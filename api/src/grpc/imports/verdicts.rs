@@ -22,7 +22,7 @@ impl GrpcAdapter {
         request: v1::JudgeRowsRequest,
     ) -> Result<v1::JudgeRowsResponse, ApiError> {
         let base = plan_base(request.base)?;
-        let (marker, mut response) = (self.service.marker(&base)?, v1::JudgeRowsResponse::default());
+        let (marker, mut response) = (self.importer().marker(&base)?, v1::JudgeRowsResponse::default());
         let mut round = PlannedRound::new(state, base.source, WallTime(wall_ms()));
         let tries_members = request.rows.is_empty() && request.credentials.is_empty();
         for record in bounded("records", request.records)? {
@@ -59,18 +59,18 @@ impl GrpcAdapter {
             return self.refused_record_verdict(round, &record, tries_members).await;
         }
         let mut json: Value = serde_json::from_str(&record.json).unwrap_or_default();
-        let note = self.service.follow_links(&round.trial, &mut json, record.depth_in_home > 0).await?;
+        let note = self.importer().follow_links(&round.trial, &mut json, record.depth_in_home > 0).await?;
         if note.is_some() {
             record.json = json.to_string();
         }
-        if let Some((verdict, kept)) = self.service.group_merge_verdict(round, &record, tries_members).await? {
-            let notes = [Vec::from_iter(kept), self.service.record_flaws(&round.trial, &record)].concat();
+        if let Some((verdict, kept)) = self.importer().group_merge_verdict(round, &record, tries_members).await? {
+            let notes = [Vec::from_iter(kept), self.importer().record_flaws(&round.trial, &record)].concat();
             return Ok(v1::RowVerdict { merges: true, ..self.verdict_message(verdict, &record.json, false, notes)? });
         }
         let PlannedRound { trial, source, .. } = round;
-        let verdict = self.service.record_verdict(trial, source, &record, tries_members).await?;
+        let verdict = self.importer().record_verdict(trial, source, &record, tries_members).await?;
         let mut notes = Vec::from_iter(note.clone());
-        notes.extend(self.service.record_flaws(trial, &record));
+        notes.extend(self.importer().record_flaws(trial, &record));
         self.verdict_message(verdict, &record.json, note.is_some(), notes)
     }
 
@@ -81,11 +81,11 @@ impl GrpcAdapter {
         tries_members: bool,
     ) -> Result<v1::RowVerdict, ApiError> {
         if record.kind == "folder" {
-            self.service.refused_folder(round, record).await?;
+            self.importer().refused_folder(round, record).await?;
             return Ok(of(Kind::Unchanged));
         }
 
-        let (verdict, narrowing) = self.service.refused_group(round, record, tries_members).await?;
+        let (verdict, narrowing) = self.importer().refused_group(round, record, tries_members).await?;
         let Verdict::Change { difference, revision } = verdict else { return Ok(of(Kind::Unchanged)) };
         Ok(v1::RowVerdict { fields: difference.fields, revision, narrowing, ..of(Kind::Change) })
     }
@@ -101,9 +101,9 @@ impl GrpcAdapter {
         let PlannedRound { trial: state, source, .. } = round;
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
         if !row.overwrite {
-            self.service.refuse_new_exemption(state, &json)?;
+            self.importer().refuse_new_exemption(state, &json)?;
         }
-        let settled = self.service.settle_user(state, Some(source), &mut json);
+        let settled = self.importer().settle_user(state, Some(source), &mut json);
         let has_ascii = ftp_ascii.is_some_and(|for_new| settle_ascii(state, Some(source), &mut json, for_new));
         let is_rewritten = has_ascii || settled.is_some();
         if is_rewritten {
@@ -111,7 +111,7 @@ impl GrpcAdapter {
         }
         let digest = &row.password_digest;
         let marked = |name: &str| (!digest.is_empty()).then(|| mark(marker, digest, name));
-        let wanted = self.service.imported_user(&row.user_json, marked).await?;
+        let wanted = self.importer().imported_user(&row.user_json, marked).await?;
         let username = &wanted.0.username;
         if let Some(field) = state.sign_of_another_user(source, &wanted.0, row.created_at) {
             let reason = another_user_conflict(field);
@@ -153,7 +153,9 @@ impl GrpcAdapter {
         let noted = |kind| v1::RowVerdict { reason: notes.join("; "), ..of(kind) };
         let to_write = |kind| {
             let or_plain = |sealed: String| if sealed.is_empty() && is_rewritten { json.to_owned() } else { sealed };
-            self.service.sealed_row(json).map(|sealed| v1::RowVerdict { sealed_json: or_plain(sealed), ..noted(kind) })
+            self.importer()
+                .sealed_row(json)
+                .map(|sealed| v1::RowVerdict { sealed_json: or_plain(sealed), ..noted(kind) })
         };
         Ok(match verdict {
             Verdict::Create => to_write(Kind::Create)?,

@@ -6,18 +6,19 @@ use flotilla_model::{Command, DirectoryLink, KeyFingerprint, Membership, Request
 use flotilla_proto::admin::v1;
 use flotilla_session::credentials::directory::{DirectoryVerdict, Finding};
 
+use super::DirectoryLogins;
 use crate::access::Verb;
 use crate::error::ApiError;
-use crate::service::{AppliedChange, Caller, Service};
+use crate::service::{AppliedChange, Caller};
 
-impl Service {
+impl DirectoryLogins<'_> {
     /// Asks the directories that a login under this name would ask, in the same order. It stores nothing.
     pub async fn check_directories(&self, caller: &Caller, login: &str) -> Result<Vec<v1::DirectoryFinding>, ApiError> {
         caller.authorize(Verb::CheckDirectories)?;
-        let (state, mut rows) = (self.state(false).await?, Vec::new());
-        let Some(core) = &self.core else { return Ok(rows) };
+        let (state, mut rows) = (self.service.state(false).await?, Vec::new());
+        let Some(core) = &self.service.core else { return Ok(rows) };
         let user = name::find_login_user(&state, login);
-        for directory in self.directories_for(user.map(|user| &**user)) {
+        for directory in self.service.directories_for(user.map(|user| &**user)) {
             let mut row = v1::DirectoryFinding { directory: directory.name().into(), ..Default::default() };
             match core.look_up(directory, login).await {
                 Some(finding) => self.describe_finding(&mut row, &state, finding),
@@ -46,17 +47,17 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::ResetDirectoryUser)?;
         let login = if login.is_empty() { username } else { login };
-        let (username, state) = (name::username(username)?, self.state(false).await?);
+        let (username, state) = (name::username(username)?, self.service.state(false).await?);
         let not_found =
             || ApiError::field("username", format_args!("no LDAP server of this user has an entry for {login:?}"));
-        let core = self.core.as_ref().ok_or_else(not_found)?;
-        let mut servers = self.directories_for(state.user(&username).map(|user| &**user));
+        let core = self.service.core.as_ref().ok_or_else(not_found)?;
+        let mut servers = self.service.directories_for(state.user(&username).map(|user| &**user));
         servers.retain(|directory| directory.has_entries());
         for directory in servers {
             match core.look_up(directory, login).await {
                 Some(Finding { entry: Some(entry), .. }) => {
                     let link = DirectoryLink { username, directory: directory.name().into(), entry };
-                    return self.change(caller, id, Command::Directory(DirectoryCommand::Link(link))).await;
+                    return self.service.change(caller, id, Command::Directory(DirectoryCommand::Link(link))).await;
                 }
                 Some(Finding { verdict: Err(why), .. }) => return Err(ApiError::field("username", why)),
                 _ => {}
@@ -83,7 +84,7 @@ impl Service {
     fn describe_user(&self, row: &mut v1::DirectoryFinding, user: &User) {
         row.username = user.username.to_string();
         row.is_enabled = user.status == Status::Enabled;
-        row.home_dir = self.home_dir(&user.home);
+        row.home_dir = self.service.home_dir(&user.home);
         row.primary_group = user
             .groups
             .iter()

@@ -13,7 +13,7 @@ use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{DirectoryVerdict, Question};
 
 use super::identity::{self, Identity};
-use super::{Answer, DirectoryBounds};
+use super::{Answer, DirectoryBounds, DirectoryLogins};
 use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 use crate::service::dry_run::apply_to_clone;
@@ -49,7 +49,7 @@ struct Proposal {
     credentials: HookCredentials,
 }
 
-impl Service {
+impl DirectoryLogins<'_> {
     /// Validates an answer as REST would, and stores what it changes.
     pub async fn accept_answer(
         &self,
@@ -58,14 +58,14 @@ impl Service {
         answer: &Answer,
     ) -> Result<AnswerOutcome, ApiError> {
         for _ in 0..MAX_ROUNDS {
-            let state = self.state(false).await?;
+            let state = self.service.state(false).await?;
             let answer = match identity::of(&state, &bounds.name, question.username, answer) {
                 Identity::Record(username) => Answer { username, ..answer.clone() },
                 Identity::Perhaps(user) => return Ok(AnswerOutcome::AskAbout(user)),
                 Identity::Conflict(why) => return Ok(AnswerOutcome::Decided(bounds.refused(&why))),
             };
             let user = state.user(&answer.username);
-            let round = Round { service: self, bounds, question, answer: &answer, state: &state, user };
+            let round = Round { service: self.service, bounds, question, answer: &answer, state: &state, user };
             match round.run().await {
                 Err(error) if matches!(error.code, Code::AlreadyExists | Code::RevisionMismatch) => {}
                 // A failure would leave the user's sessions open.
@@ -159,7 +159,8 @@ impl Round<'_> {
     }
 
     async fn proposal(&self) -> Result<Proposal, ApiError> {
-        let mut input = self.service.answered_user(self.bounds, self.state, self.user, self.answer)?;
+        let mut input =
+            DirectoryLogins::new(self.service).answered_user(self.bounds, self.state, self.user, self.answer)?;
         let password_hash = self.password_hash(input.password.take(), input.password_kind).await?;
         let filesystem = input.filesystem.clone();
         let WithSecret { record: mut given, sealed } = self.service.spec(self.username(), input).await?;

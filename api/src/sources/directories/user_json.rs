@@ -5,11 +5,10 @@ use std::sync::Arc;
 use flotilla_model::{FolderSpec, State, TotpOwner, User, WEB_CLIENT_DENIALS};
 use serde_json::{Value, json};
 
-use super::{Answer, DirectoryBounds};
+use super::{Answer, DirectoryBounds, DirectoryLogins};
 use crate::error::ApiError;
 use crate::json::body::FromJsonBody;
 use crate::json::user::{UserBody, UserShown};
-use crate::service::Service;
 use crate::service::input::UserInput;
 use crate::service::totp::check_enrolled;
 
@@ -26,10 +25,10 @@ const IGNORED_FILTERS: [&str; 9] = [
     "user_type",
 ];
 
-impl Service {
+impl DirectoryLogins<'_> {
     /// Returns a user as REST shows it.
     pub fn user_for_directory(&self, user: &User) -> Value {
-        json!(UserShown::of(self, &self.local_state(), user))
+        json!(UserShown::of(self.service, &self.service.local_state(), user))
     }
 
     /// Completes an answer from the stored user or from the defaults, and parses it.
@@ -41,7 +40,7 @@ impl Service {
         answer: &Answer,
     ) -> Result<UserInput, ApiError> {
         let mut user = match stored.filter(|_| !answer.is_whole) {
-            Some(stored) => json!(UserShown::of(self, state, stored)),
+            Some(stored) => json!(UserShown::of(self.service, state, stored)),
             None => answer.defaults.clone(),
         };
         overlay(&mut user, &answer.fields);

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::VERSION;
+use super::{Dumps, VERSION};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::json::ip_lists::IpListEntry;
@@ -64,12 +64,12 @@ struct WithHash<T> {
     password: String,
 }
 
-impl Service {
+impl Dumps<'_> {
     /// Returns a dump of the sections in `scopes`, which are separated by commas. Empty means all.
-    pub async fn dump(self: &Arc<Self>, caller: &Caller, scopes: &str) -> Result<Download, ApiError> {
+    pub async fn dump(&self, caller: &Caller, scopes: &str) -> Result<Download, ApiError> {
         caller.authorize(Verb::Dump)?;
-        let state = self.state(false).await?;
-        let (service, log_index) = (Arc::clone(self), state.applied_index());
+        let state = self.service.state(false).await?;
+        let (service, log_index) = (Arc::clone(self.service), state.applied_index());
 
         // The dump itself says what it omits, so that a later reader knows that it is incomplete.
         let mut left_out = state.left_out_of_dump();
@@ -84,10 +84,10 @@ impl Service {
         let has_lists = wanted("ip_lists");
 
         let rest = Rest {
-            groups: dump_records::<GroupSpec>(wanted("groups"), self, caller, &state),
-            folders: dump_records::<FolderSpec>(wanted("folders"), self, caller, &state),
-            admins: admins(wanted("admins"), self, caller, &state),
-            roles: dump_records::<RoleSpec>(wanted("roles"), self, caller, &state),
+            groups: dump_records::<GroupSpec>(wanted("groups"), self.service, caller, &state),
+            folders: dump_records::<FolderSpec>(wanted("folders"), self.service, caller, &state),
+            admins: admins(wanted("admins"), self.service, caller, &state),
+            roles: dump_records::<RoleSpec>(wanted("roles"), self.service, caller, &state),
             api_keys: [],
             shares: [],
             event_actions: [],

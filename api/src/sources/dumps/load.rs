@@ -8,7 +8,7 @@ use flotilla_model::{AccountId, Command, FolderSpec, Name, RecordKind, RequestId
 use parking_lot::Mutex;
 
 use super::validate::{ListRow, Row, UserRow, ValidatedDump};
-use super::{DumpInput, SftpgoOptions};
+use super::{DumpInput, Dumps, SftpgoOptions};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::json::shape::{JsonRecord, replace};
@@ -65,7 +65,7 @@ pub struct SectionCounts {
     pub skipped: u64,
 }
 
-impl Service {
+impl Dumps<'_> {
     /// Validates a whole dump and then writes it. After an error that is not definite, a part may be written.
     ///
     /// A retry of a complete load under the same `id` changes nothing. A retry of an incomplete one writes its records
@@ -84,20 +84,20 @@ impl Service {
         }
         let numbered = id.is_some() && dump.rows() <= MAX_RECORDS_WITH_ID;
         let (id, records) = (id.unwrap_or_else(new_request_id), dump.rows() as u64);
-        if let Some(changed) = self.loaded_before(id).await? {
+        if let Some(changed) = self.service.loaded_before(id).await? {
             return Ok(LoadOutcome { changed, sections: None, without_effect: Vec::new(), notes: Vec::new() });
         }
-        let loading = &self.loads.begin(id, records);
+        let loading = &self.service.loads.begin(id, records);
         let with_id = |error: ApiError| ApiError { request_id: Some(id), ..error };
-        let mut notes = dump.fit(self, caller, &options).await.map_err(with_id)?;
+        let mut notes = dump.fit(self.service, caller, &options).await.map_err(with_id)?;
         notes.extend(dump.check_sections().map_err(with_id)?);
-        let dump = ValidatedDump::read(self, loading, dump).await.map_err(with_id)?;
-        let (without_effect, caller) = (dump.without_effect(self), &caller.clone().in_bulk());
-        let writer = Writer { service: self, caller, loading, options, numbered, sections: Mutex::default() };
+        let dump = ValidatedDump::read(self.service, loading, dump).await.map_err(with_id)?;
+        let (without_effect, caller) = (dump.without_effect(self.service), &caller.clone().in_bulk());
+        let writer = Writer { service: self.service, caller, loading, options, numbered, sections: Mutex::default() };
         // Part of the dump may be written. Report the load's id, not the failed record's.
         let unsure = |error: ApiError| ApiError { request_id: Some(id), definite: false, ..error };
         let written = writer.write(dump).await.map_err(unsure)?;
-        let noted = self.note_load(caller, id, records).await.map_err(unsure)?;
+        let noted = self.service.note_load(caller, id, records).await.map_err(unsure)?;
         let changed = written.into_iter().fold(noted, AppliedChange::merge);
         Ok(LoadOutcome { changed, sections: Some(writer.sections.into_inner()), without_effect, notes })
     }

@@ -13,6 +13,7 @@ use super::{DumpInput, LoadMode, LoadOptions};
 use crate::error::ApiError;
 use crate::json::shape::JsonRecord;
 use crate::service::{Caller, Service};
+use crate::sources::imports::Importer;
 use crate::sources::imports::settle::settle_ascii;
 
 const MAX_NOTES: usize = 1_000;
@@ -62,7 +63,7 @@ impl DumpInput {
             }
             let fitted = installation.fit_user(user, created_at.unwrap_or_default());
             let fitted = fitted.map_err(|why| refused(&format!("users[{at}]: {username}"), why))?;
-            let settled = service.settle_user(&state, None, user).unwrap_or_default();
+            let settled = Importer::new(service).settle_user(&state, None, user).unwrap_or_default();
             notes.extend(fitted.notes.into_iter().chain(settled).map(|note| format!("user {username}: {note}")));
             tokio::task::consume_budget().await;
         }
@@ -73,7 +74,7 @@ impl DumpInput {
             let name = folder["name"].as_str().unwrap_or_default().to_owned();
             let of_quota = installation.fit_folder(folder);
             let of_quota = of_quota.map_err(|why| refused("virtual_folders", format_args!("folder {name}: {why}")))?;
-            let of_path = service.follow_links(&state, folder, installation.is_in_home(&name)).await;
+            let of_path = Importer::new(service).follow_links(&state, folder, installation.is_in_home(&name)).await;
             let of_path = of_path.map_err(|error| in_row("folders", at, error))?;
             notes.extend(of_quota.into_iter().chain(of_path).map(|note| format!("folder {name}: {note}")));
         }
@@ -111,7 +112,7 @@ impl DumpInput {
             group_order: options.sftpgo.group_order,
             ignored_event_rules: options.sftpgo.ignored_event_rules.clone(),
             event_rules_for_existing: options.sftpgo.event_rules_for_existing,
-            login_hooks: service.login_hooks(),
+            login_hooks: Importer::new(service).login_hooks(),
         };
         Installation::new(records, choices)
     }

@@ -20,6 +20,7 @@ use crate::service::omitted::OmittedFields;
 use crate::service::preview::{flaws_of_folder, flaws_of_group, flaws_of_settings};
 use crate::service::progress::LoadGuard;
 use crate::service::unsupported::check_groups;
+use crate::sources::imports::Importer;
 
 /// The maximum number of records that the response reports as having settings without effect.
 const MAX_LISTED: usize = 100;
@@ -68,7 +69,7 @@ impl ValidatedDump {
         } else {
             dump.check_served(service)?;
             for (_, user, omitted) in &mut dump.users {
-                omitted.password &= !service.drop_unused_password(&mut user.record);
+                omitted.password &= !Importer::new(service).drop_unused_password(&mut user.record);
             }
         }
         dump.check_rules(service)?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flotilla_model::{Root, StorageName};
 use rustix::fs::{Access, AtFlags, CWD};
 
-use crate::service::Service;
+use super::Importer;
 
 /// The timeout for checking one batch of folders.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,11 +22,11 @@ pub(crate) struct FolderStatus {
     pub problem: Option<String>,
 }
 
-impl Service {
+impl Importer<'_> {
     pub(crate) async fn find_folders(&self, paths: Vec<String>) -> Vec<(Option<StorageName>, FolderStatus)> {
-        let roots = Vec::from_iter(paths.iter().map(|path| self.root_of(path).ok()));
+        let roots = Vec::from_iter(paths.iter().map(|path| self.service.root_of(path).ok()));
         let names = Vec::from_iter(roots.iter().map(|root| Some(root.as_ref()?.storage.clone())));
-        let storages = self.storage_folders().to_vec();
+        let storages = self.service.storage_folders().to_vec();
         let find = move |root: Option<Root>| {
             let root = root?;
             let (_, base) = storages.iter().find(|(name, _)| *name == root.storage)?;
@@ -34,7 +34,7 @@ impl Service {
             Some(FolderStatus { exists: Some(base.join(root.path()).is_dir()), problem })
         };
         let look = async {
-            let turn = Arc::clone(&self.folder_checks).acquire_owned().await.ok()?;
+            let turn = Arc::clone(&self.service.folder_checks).acquire_owned().await.ok()?;
             let look = move || {
                 let _turn = turn;
                 Vec::from_iter(roots.into_iter().map(|root| find(root).unwrap_or_default()))

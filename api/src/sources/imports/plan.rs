@@ -7,10 +7,9 @@ use flotilla_model::{
     WallTime,
 };
 
-use super::{PlanBase, cluster_id, stale_plan_error};
+use super::{Importer, PlanBase, cluster_id, stale_plan_error};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::Service;
 use crate::service::foreign_homes::other_tenant;
 use crate::service::vault::PasswordMarker;
 use flotilla_model::merge::merge;
@@ -22,7 +21,7 @@ pub(crate) enum Verdict {
     Conflict(String),
 }
 
-impl Service {
+impl Importer<'_> {
     /// Collects the data that a new plan for importing users from `source` depends on. These are the cluster id, the
     /// previous import from `source`, and the key for computing password digests.
     ///
@@ -34,7 +33,8 @@ impl Service {
             return Err(Refusal::from(ImportRefusal::RunOpen { name: source }).into());
         }
         let key_name = Source::key_name(&source);
-        let sealed_key = self.vault()?.sealed_key(&key_name, state.secret(&key_name).map(|key| &key.sealed[..]));
+        let sealed_key =
+            self.service.vault()?.sealed_key(&key_name, state.secret(&key_name).map(|key| &key.sealed[..]));
         Ok(PlanBase {
             cluster_id: cluster_id(state).to_owned(),
             follows: last.map_or(0, |last| last.effective_run()),
@@ -44,7 +44,7 @@ impl Service {
     }
 
     pub(crate) fn marker(&self, base: &PlanBase) -> Result<PasswordMarker, ApiError> {
-        self.vault()?.marker(&Source::key_name(&base.source), &base.sealed_key).map_err(stale_plan_error)
+        self.service.vault()?.marker(&Source::key_name(&base.source), &base.sealed_key).map_err(stale_plan_error)
     }
 }
 

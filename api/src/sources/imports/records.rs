@@ -11,15 +11,15 @@ use flotilla_model::{PlannedRound, codec};
 use flotilla_proto::admin::v1::ImportRecord;
 use serde_json::Value;
 
-use super::{StepsOutcome, Verdict};
+use super::{Importer, StepsOutcome, Verdict};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::preview::{flaws_of_folder, flaws_of_group};
-use crate::service::{Caller, Service, group_members};
+use crate::service::{Caller, group_members};
 
-impl Service {
+impl Importer<'_> {
     pub(super) fn imported_record(&self, state: &State, given: &ImportRecord) -> Result<ImportedRecord, ApiError> {
-        self.require_feature_level(ACCOUNTS, "an import of records other than users")?;
+        self.service.require_feature_level(ACCOUNTS, "an import of records other than users")?;
         let json = self.unsealed_row(&given.json)?;
         let text = |field: &str| json[field].as_str().unwrap_or_default().to_owned();
         Ok(match given.kind.as_str() {
@@ -31,13 +31,13 @@ impl Service {
             }
             "folder" => {
                 let (name, input) = crate::folder_of_json(&json.to_string())?;
-                let spec = placed(state, &name, self.folder_spec(state, &name, input)?, given.depth_in_home)?;
+                let spec = placed(state, &name, self.service.folder_spec(state, &name, input)?, given.depth_in_home)?;
                 ImportedRecord::Folder(name, spec.into())
             }
             "group" => {
                 let (name, input) = crate::group_of_json(&json.to_string())?;
-                let mut spec = self.group_spec(state, &name, input)?;
-                self.require_readable(&spec.rules)?;
+                let mut spec = self.service.group_spec(state, &name, input)?;
+                self.service.require_readable(&spec.rules)?;
                 // SFTPGo's groups have no retention, so an admin's stays, as it does in a load.
                 if json["user_settings"]["filters"]["retention"].is_null()
                     && let Some(stored) = state.record::<GroupSpec>(&name)
@@ -58,7 +58,7 @@ impl Service {
     pub(crate) fn record_flaws(&self, state: &State, given: &ImportRecord) -> Vec<String> {
         match self.imported_record(state, given) {
             Ok(ImportedRecord::Folder(_, spec)) => flaws_of_folder(&spec),
-            Ok(ImportedRecord::Group(_, spec)) => flaws_of_group(&spec, self.storage_folders()),
+            Ok(ImportedRecord::Group(_, spec)) => flaws_of_group(&spec, self.service.storage_folders()),
             Ok(ImportedRecord::Role(..) | ImportedRecord::ListEntry(..)) | Err(_) => Vec::new(),
         }
     }
@@ -92,7 +92,7 @@ impl Service {
 
     /// Returns the step for a planned record, and the record that this step stores.
     fn record_step(&self, source: &Name, given: &ImportRecord) -> Result<(RunStep, ImportedRecord), ApiError> {
-        let state = self.local_state();
+        let state = self.service.local_state();
         let revision = given.revision;
         let change: GroupChange = if given.narrowing.is_empty() {
             match self.imported_record(&state, given)? {
@@ -104,7 +104,7 @@ impl Service {
         } else {
             codec::decode(&given.narrowing).map_err(|error| ApiError::field("narrowing", error))?
         };
-        self.require_feature_level(IMPORT_REVOCATIONS, "a merge of a group")?;
+        self.service.require_feature_level(IMPORT_REVOCATIONS, "a merge of a group")?;
 
         let stored = || state.record::<GroupSpec>(&change.name).map(|row| row.spec.clone());
         let group = state.preview_group_change(source, &change).or_else(stored).unwrap_or_default();
@@ -156,7 +156,7 @@ impl Service {
                 Err(why) => return Ok(StepsOutcome { misfits: [(key.to_string(), why)].into(), ..outcome }),
             }
             if let RecordKey::Group(group) = key {
-                outcome.unconfirmed.extend(self.await_group(&group).await?);
+                outcome.unconfirmed.extend(self.service.await_group(&group).await?);
             }
         }
         Ok(outcome)
@@ -172,7 +172,7 @@ impl Service {
         record: ImportedRecord,
         revision: LogIndex,
     ) -> Result<Result<Vec<NodeId>, String>, ApiError> {
-        let state = self.local_state();
+        let state = self.service.local_state();
         if state.source(source).is_some_and(|source| state.has_written_record(source, &record.key())) {
             return Ok(Ok(Vec::new()));
         }
@@ -181,7 +181,9 @@ impl Service {
         }
         let advance = AdvanceRun { source: source.clone(), run, step };
         Ok(match self.propose(caller, Command::AdvanceRun(advance)).await?.reply {
-            Ok(CommandOutput::Revoked { nodes, .. }) => Ok(self.unconfirmed_by(&nodes, self.applied_index()).await),
+            Ok(CommandOutput::Revoked { nodes, .. }) => {
+                Ok(self.service.unconfirmed_by(&nodes, self.service.applied_index()).await)
+            }
             Ok(_) => Ok(Vec::new()),
             Err(refusal @ Refusal::Import(_)) => return Err(refusal.into()),
             Err(refusal) => Err(refusal.to_string()),
@@ -190,9 +192,9 @@ impl Service {
 
     /// Waits for the members of the group that an undo has just restored, if any. Returns the unconfirmed nodes.
     pub(super) async fn await_restored_group(&self, source: &Name) -> Result<Vec<NodeId>, ApiError> {
-        match self.local_state().source(source).map(|source| source.phase.clone()) {
+        match self.service.local_state().source(source).map(|source| source.phase.clone()) {
             Some(Phase::UndoingRecords { reached: Some(RecordKey::Group(group)), .. }) => {
-                self.await_group(&group).await
+                self.service.await_group(&group).await
             }
             _ => Ok(Vec::new()),
         }

@@ -6,10 +6,9 @@ use flotilla_model::{FolderSpec, GroupSpec, ImportedRecord, PlannedRound, User, 
 use flotilla_proto::admin::v1::ImportRecord;
 use serde_json::Value;
 
-use super::Verdict;
 use super::records::group_verdict;
+use super::{Importer, Verdict};
 use crate::error::ApiError;
-use crate::service::Service;
 use crate::sources::directories::denials_for_limits;
 
 /// The fields that decide no access, so a fault in them hides no revocation. Credentials are compared elsewhere.
@@ -43,7 +42,7 @@ const HARMLESS_FILTERS: [&str; 11] = [
     "user_type",
 ];
 
-impl Service {
+impl Importer<'_> {
     /// Reads a user's rights from its refused row. The `untold` fields have no column, and keep their last values.
     pub(crate) async fn refused_user(
         &self,
@@ -62,7 +61,7 @@ impl Service {
         self.settle_user(&round.trial, Some(&round.source), &mut json);
 
         // A member's own home may be unused, and lie in no storage.
-        let is_unplaced = json["home_dir"].as_str().is_some_and(|home| self.root_of(home).is_err());
+        let is_unplaced = json["home_dir"].as_str().is_some_and(|home| self.service.root_of(home).is_err());
         if is_unplaced && user.home != *user.own_home() {
             remove(&mut json, &["home_dir"]);
         }
@@ -102,7 +101,7 @@ impl Service {
         let mut json = only_rights(&given.json)?;
         self.follow_links(&round.trial, &mut json, given.depth_in_home > 0).await?;
         let (name, input) = crate::folder_of_json(&json.to_string())?;
-        self.folder_spec(&round.trial, &name, input)
+        self.service.folder_spec(&round.trial, &name, input)
     }
 
     /// Notes a refused group in `round`, and narrows it there. Also returns the encoded change, for the plan.

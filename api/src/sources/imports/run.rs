@@ -13,10 +13,10 @@ use flotilla_model::{
 use futures::{StreamExt, TryStreamExt};
 
 use super::plan::case_conflict;
-use super::{PlanBase, cluster_id, stale_plan_error};
+use super::{Importer, PlanBase, cluster_id, stale_plan_error};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, Service, request_context};
+use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, request_context};
 
 /// The number of rounds that a followed import may miss before it counts as stopped.
 const MISSED_ROUNDS: u64 = 3;
@@ -30,7 +30,7 @@ pub(crate) struct StepsOutcome {
     pub unconfirmed: Vec<NodeId>,
 }
 
-impl Service {
+impl Importer<'_> {
     pub(crate) async fn begin_run(
         &self,
         caller: &Caller,
@@ -47,6 +47,7 @@ impl Service {
             )));
         }
         let sealed_key = self
+            .service
             .vault()?
             .sealed_key(&Source::key_name(&base.source), Some(&base.sealed_key))
             .map_err(stale_plan_error)?;
@@ -58,7 +59,7 @@ impl Service {
     /// Splits an import's new users into batches, one per Raft command. Skips users that an earlier attempt already
     /// wrote.
     pub(crate) fn staging_steps(&self, source: &Name, mut users: Vec<(ImportedUser, UserSecrets)>) -> Vec<RunStep> {
-        let state = self.local_state();
+        let state = self.service.local_state();
         users.retain(|(user, _)| !state.source(source).is_some_and(|source| state.has_written(source, &user.username)));
         let mut room = 0;
         let mut batches: Vec<Vec<_>> = Vec::new();
@@ -86,12 +87,12 @@ impl Service {
         steps: Vec<RunStep>,
     ) -> Result<StepsOutcome, ApiError> {
         if steps.iter().any(|step| matches!(step, RunStep::Merge { .. } | RunStep::Revoke { .. })) {
-            self.require_feature_level(MERGES_IMPORTS, "a merge or a revocation")?;
+            self.service.require_feature_level(MERGES_IMPORTS, "a merge or a revocation")?;
         }
         if steps.iter().any(RunStep::needs_revocations) {
-            self.require_feature_level(IMPORT_REVOCATIONS, "a suspension or a revocation of rights")?;
+            self.service.require_feature_level(IMPORT_REVOCATIONS, "a suspension or a revocation of rights")?;
         }
-        let misfits = case_conflicts(&self.local_state(), source, &steps);
+        let misfits = case_conflicts(&self.service.local_state(), source, &steps);
         if !misfits.is_empty() {
             return Ok(StepsOutcome { misfits, ..StepsOutcome::default() });
         }
@@ -104,7 +105,7 @@ impl Service {
             futures::stream::iter(steps.into_iter().map(propose)).buffer_unordered(MAX_CONCURRENT_PROPOSALS);
         let (mut misfits, mut nodes) = (BTreeMap::new(), BTreeSet::new());
         while let Some(answer) = answers.try_next().await? {
-            nodes.extend(answer.0.iter().flat_map(|username| self.local_state().nodes_to_confirm(username)));
+            nodes.extend(answer.0.iter().flat_map(|username| self.service.local_state().nodes_to_confirm(username)));
             match answer {
                 (_, Ok(CommandOutput::Revoked { nodes: cut, .. })) => nodes.extend(cut),
                 (_, Ok(CommandOutput::StagedUpTo { username, why })) => _ = misfits.insert(username.into(), why),
@@ -116,7 +117,7 @@ impl Service {
                 (Some(username), Err(refusal)) => _ = misfits.insert(username.into(), refusal.to_string()),
             }
         }
-        let mut unconfirmed = self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await;
+        let mut unconfirmed = self.service.unconfirmed_by(&Vec::from_iter(nodes), self.service.applied_index()).await;
         unconfirmed.extend(self.await_restored_group(source).await?);
         Ok(StepsOutcome { misfits, unconfirmed })
     }
@@ -124,7 +125,7 @@ impl Service {
     /// Records the outcome of a source's round, if that differs from the last one. A source without a run has none.
     pub(crate) async fn report_round(&self, caller: &Caller, source: &Name, failure: &str) -> Result<(), ApiError> {
         let (state, failure) =
-            (self.local_state(), &failure[..failure.floor_char_boundary(ImportFailure::MAX_REASON_BYTES)]);
+            (self.service.local_state(), &failure[..failure.floor_char_boundary(ImportFailure::MAX_REASON_BYTES)]);
         let is_known = state.import_failure(source).map_or("", |known| known.reason.as_str()) == failure;
         if is_known || state.source(source).is_none() || state.feature_level() < MERGES_IMPORTS {
             return Ok(());
@@ -136,7 +137,7 @@ impl Service {
 
     /// Records that a round of the source comes every `period_ms`. 0 means that none comes.
     pub(crate) async fn expect_rounds(&self, caller: &Caller, source: &Name, period_ms: u64) -> Result<(), ApiError> {
-        let state = self.local_state();
+        let state = self.service.local_state();
         let silence_ms = period_ms.saturating_mul(MISSED_ROUNDS).max(MIN_SILENCE_MS);
         let left_ms = state.followed_source(source).map(|row| row.due_at.saturating_sub(wall_ms()));
 
@@ -158,6 +159,7 @@ impl Service {
 
     pub(super) async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
         Ok(self
+            .service
             .cluster
             .submit(CommandId::Unnumbered, &caller.actor(), command, request_context::cap_timeout(DEADLINE))
             .await?)

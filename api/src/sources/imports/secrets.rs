@@ -4,9 +4,8 @@ use flotilla_model::command::NewTotp;
 use flotilla_model::{SealedSecret, TotpOwner, Username};
 use serde_json::{Value, json};
 
-use super::stale_plan_error;
+use super::{Importer, stale_plan_error};
 use crate::error::{ApiError, Code};
-use crate::service::Service;
 
 pub(super) const TOTP: &str = "/filters/totp_config";
 /// The parts of a row that hold secrets. A store is sealed whole, so nobody can send its keys to another address.
@@ -15,7 +14,7 @@ const SECRET_PARTS: [&str; 3] = ["/filesystem", "/user_settings/filesystem", TOT
 const FIELD: &str = "sealed_secrets";
 const SEALED_AS: &str = "import-plan";
 
-impl Service {
+impl Importer<'_> {
     /// Returns a row's JSON with its secrets sealed, or an empty text if it has none.
     pub(crate) fn sealed_row(&self, json: &str) -> Result<String, ApiError> {
         let mut row = self.unsealed_row(json)?;
@@ -23,9 +22,10 @@ impl Service {
         if parts.iter().all(Value::is_null) {
             return Ok(String::new());
         }
-        row[FIELD] =
-            hex::encode(self.codes()?.sealer.seal(SEALED_AS, &json!(parts).to_string().into()).map_err(internal)?)
-                .into();
+        row[FIELD] = hex::encode(
+            self.service.codes()?.sealer.seal(SEALED_AS, &json!(parts).to_string().into()).map_err(internal)?,
+        )
+        .into();
         Ok(row.to_string())
     }
 
@@ -45,7 +45,7 @@ impl Service {
 
     fn open(&self, name: &str, sealed: Vec<u8>) -> Result<Vec<u8>, ApiError> {
         let secret = SealedSecret { name: name.into(), sealed, revision: 0 };
-        Ok(self.codes()?.sealer.unseal(&secret).map_err(internal)?.expose().into())
+        Ok(self.service.codes()?.sealer.unseal(&secret).map_err(internal)?.expose().into())
     }
 
     /// Converts SFTPGo's `totp_config`. Returns `None` if codes are off, or the user has this enrolment already.
@@ -62,13 +62,14 @@ impl Service {
         let protocols: Vec<String> =
             serde_json::from_value(config["protocols"].clone()).map_err(|_| refuse("it lists no protocols"))?;
         // Every enrolment holds for the portal too.
-        let keeps_http = protocols.len() == 1 && self.local_state().feature_level() >= flotilla_model::level::PORTAL;
+        let keeps_http =
+            protocols.len() == 1 && self.service.local_state().feature_level() >= flotilla_model::level::PORTAL;
         let protocols = Vec::from_iter(protocols.into_iter().filter(|name| name != "HTTP" || keeps_http));
         if protocols.is_empty() {
             return Ok(None);
         }
-        let (state, owner) = (self.local_state(), TotpOwner::User(username.clone()));
-        let (new, name) = (self.new_totp(&owner, secret, protocols)?, owner.secret_name());
+        let (state, owner) = (self.service.local_state(), TotpOwner::User(username.clone()));
+        let (new, name) = (self.service.new_totp(&owner, secret, protocols)?, owner.secret_name());
         let Some(enrolled) = state.totp(&owner) else { return Ok(Some(new)) };
         let stored = state.secret(&name).map(|secret| self.open(&name, secret.sealed.clone())).transpose()?;
         if enrolled.protocols != new.protocols || stored != Some(self.open(&name, new.sealed)?) {

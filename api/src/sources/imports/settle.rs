@@ -6,13 +6,13 @@ use flotilla_model::{Name, State, UserSpec};
 use flotilla_sftpgo::Stored;
 use serde_json::Value;
 
+use super::Importer;
 use crate::error::ApiError;
-use crate::service::Service;
 
-impl Service {
+impl Importer<'_> {
     /// Returns the names of this node's directories that do what a login hook does in SFTPGo.
     pub(crate) fn login_hooks(&self) -> Vec<String> {
-        let all = self.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
+        let all = self.service.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
         all.filter(|one| ["external-auth", "pre-login", "ldap"].contains(&one.kind()))
             .map(|one| one.name().to_owned())
             .collect()
@@ -21,7 +21,7 @@ impl Service {
     /// Removes the stored password of a user whose directory decides about passwords. The directory may refuse that
     /// password by now, and it would work again if the user left the directory. Returns whether the directory decides.
     pub(crate) fn drop_unused_password(&self, spec: &mut UserSpec) -> bool {
-        let mut all = self.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
+        let mut all = self.service.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
         let decides = all.any(|one| one.name() == spec.rules.checked_by && one.replaces_passwords());
         spec.password_hash.take_if(|_| decides);
         decides
@@ -37,7 +37,7 @@ impl Service {
             let rules = state.imported_spec(user).rules;
             Stored { has_retention: !rules.retention.is_empty(), has_monthly_reset: rules.transfer_quota.monthly }
         });
-        let settled = flotilla_sftpgo::settle(json, stored, |home| self.root_of(home).is_ok());
+        let settled = flotilla_sftpgo::settle(json, stored, |home| self.service.root_of(home).is_ok());
         match self.settle_exemptions(json) {
             Some(notes) => Some([settled.unwrap_or_default(), notes].concat()),
             None => settled,
@@ -70,7 +70,7 @@ impl Service {
             return had_any.then(Vec::new);
         }
 
-        let mut all = self.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
+        let mut all = self.service.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
         let directory = all.find(|one| json["filters"]["checked_by"] == one.name())?;
         flotilla_sftpgo::settle_exemptions(json, directory.kind())
     }

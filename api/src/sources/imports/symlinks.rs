@@ -9,9 +9,9 @@ use flotilla_auth::name;
 use flotilla_model::{FolderSpec, RecordKind, State};
 use serde_json::Value;
 
+use super::Importer;
 use super::folders::CHECK_TIMEOUT;
 use crate::error::ApiError;
-use crate::service::Service;
 
 const MAX_LINKS: usize = 8;
 
@@ -22,7 +22,7 @@ struct Link {
     leads_to: PathBuf,
 }
 
-impl Service {
+impl Importer<'_> {
     /// Gives a folder the path without links. Returns a note if that is another one. `is_in_home` says whether the
     /// folder lies in a home that comes with it.
     pub(crate) async fn follow_links(
@@ -49,9 +49,9 @@ impl Service {
             };
             let (at, target) = (at.to_string_lossy().into_owned(), leads_to.to_string_lossy().into_owned());
             let is_used = |root| state.account_by_root(&root).is_some_and(|account| state.is_account_used(account));
-            let why = if is_in_home || self.root_of(&at)?.ancestors().any(is_used) {
+            let why = if is_in_home || self.service.root_of(&at)?.ancestors().any(is_used) {
                 "a user may have made it"
-            } else if self.root_of(&target).is_err() {
+            } else if self.service.root_of(&target).is_err() {
                 "that lies in no storage"
             } else {
                 path = target;
@@ -65,12 +65,13 @@ impl Service {
     }
 
     async fn first_link(&self, path: &str) -> Result<Option<Link>, ApiError> {
-        let Ok(root) = self.root_of(path) else { return Ok(None) };
-        let Some((_, base)) = self.storage_folders().iter().find(|(name, _)| *name == root.storage).cloned() else {
+        let Ok(root) = self.service.root_of(path) else { return Ok(None) };
+        let Some((_, base)) = self.service.storage_folders().iter().find(|(name, _)| *name == root.storage).cloned()
+        else {
             return Ok(None);
         };
         let look = async {
-            let turn = Arc::clone(&self.folder_checks).acquire_owned().await.ok()?;
+            let turn = Arc::clone(&self.service.folder_checks).acquire_owned().await.ok()?;
             let look = move || {
                 let _turn = turn;
                 find_link(base, Path::new(root.path()))

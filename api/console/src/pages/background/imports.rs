@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use flotilla_api::clock::wall_ms;
+use flotilla_api::sources::imports::Importer;
 use flotilla_model::{Phase, Source, State, WallTime};
 use maud::{Markup, html};
 
@@ -11,7 +12,7 @@ use crate::context::Context;
 use crate::ui::{self, Icon, Tone};
 
 pub fn list(cx: &Context) -> Content {
-    let state = cx.service.import_state(&cx.caller)?;
+    let state = Importer::new(&cx.service).import_state(&cx.caller)?;
     let mut sources = Vec::from_iter(state.sources().map(|source| (source, state.imported_count(&source.name))));
     if sources.is_empty() {
         let text = html! { code { "flotilla import" } " brings users from another server or a database." };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::{Bytes, to_bytes};
 use flotilla_api::sources::dumps::{
-    DumpInput, LoadMode, LoadOptions, LoadOutcome, MAX_DUMP_BYTES, ScanAfterLoad, SectionCounts, SftpgoOptions,
+    DumpInput, Dumps, LoadMode, LoadOptions, LoadOutcome, MAX_DUMP_BYTES, ScanAfterLoad, SectionCounts, SftpgoOptions,
 };
 use flotilla_api::{ApiError, Code};
 use maud::{Markup, html};
@@ -63,7 +63,7 @@ fn problem(error: &ApiError) -> Markup {
 pub async fn load(cx: Arc<Context>) -> Outcome {
     let loaded = async {
         let dump = DumpInput::parse(&receive(&cx).await?)?;
-        cx.service.load_dump(&cx.caller, cx.request_id(), dump, options(&cx.form)?).await
+        Dumps::new(&cx.service).load_dump(&cx.caller, cx.request_id(), dump, options(&cx.form)?).await
     };
     Ok(match loaded.await {
         Ok(outcome) => Page::new("Load a dump", result(&cx, &outcome)).into(),

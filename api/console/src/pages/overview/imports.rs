@@ -2,6 +2,7 @@
 
 use flotilla_api::Verb;
 use flotilla_api::clock::wall_ms;
+use flotilla_api::sources::imports::Importer;
 use flotilla_model::WallTime;
 use maud::html;
 
@@ -12,7 +13,7 @@ use crate::ui::{self, Tone};
 pub(super) fn concerns(cx: &Context) -> Finding {
     cx.caller.authorize(Verb::Import)?;
     // A cluster that is too old for imports has none.
-    let Ok(state) = cx.service.import_state(&cx.caller) else { return Ok(Vec::new()) };
+    let Ok(state) = Importer::new(&cx.service).import_state(&cx.caller) else { return Ok(Vec::new()) };
     let url = ui::url("/background", &[]);
 
     let mut sources = Vec::new();
