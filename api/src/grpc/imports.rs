@@ -1,14 +1,11 @@
 //! The gRPC service `Imports`, which plans, runs and undoes imports of users from other servers.
 
-mod revocations;
-mod verdicts;
-
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::command::{ImportedUser, LostCredentials, MAX_NOTED_ROWS, RunStep, UserSecrets};
+use flotilla_model::command::RunStep;
 use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS};
-use flotilla_model::{Name, Origin, Phase, Source, State, User, WallTime, check_plain_name, codec};
+use flotilla_model::{Name, Origin, Phase, Source, State, User, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::imports_server::Imports;
@@ -19,15 +16,13 @@ use super::reply::{answer, caller, page_after, page_token};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::logins::numbers;
+use crate::sources::imports::input::{bounded, plan_base, source};
 use crate::sources::imports::{Importer, PlanBase, StepsOutcome, stale};
 
 /// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";
-const MAX_ROWS: usize = 1_000;
 /// The number of imported users that `ListImported` examines per page, before it filters them.
 const PAGE: usize = 5_000;
-/// The number of Raft commands that one `AdvanceRun` call proposes when it undoes an import.
-const UNDO_STEPS_PER_CALL: usize = 5;
 
 #[flotilla_macros::async_impl]
 impl Imports for GrpcAdapter {
@@ -76,7 +71,7 @@ impl Imports for GrpcAdapter {
         request: Request<v1::JudgeRowsRequest>,
     ) -> Result<Response<v1::JudgeRowsResponse>, Status> {
         let state = self.importer().import_state(&caller(&request)?)?;
-        Ok(answer(state.applied_index(), self.verdicts(State::clone(&state), request.into_inner()).await?))
+        Ok(answer(state.applied_index(), self.importer().verdicts(State::clone(&state), request.into_inner()).await?))
     }
 
     async fn list_imported(
@@ -135,7 +130,7 @@ impl Imports for GrpcAdapter {
         let state = self.importer().import_state(&caller)?;
         let request = request.into_inner();
         let (source, step) = (source(&request.source)?, request.step());
-        let steps = self.steps(&source, step, bounded("rows", request.rows)?).await?;
+        let steps = self.importer().steps(&source, step, bounded("rows", request.rows)?).await?;
         let advanced = match step {
             Step::Check => StepsOutcome {
                 misfits: steps.iter().filter_map(|step| stale(&state, step)).collect(),
@@ -170,85 +165,12 @@ impl GrpcAdapter {
         Importer::new(&self.service)
     }
 
-    async fn steps(&self, source: &Name, step: Step, rows: Vec<v1::PlannedRow>) -> Result<Vec<RunStep>, ApiError> {
-        use futures::future::try_join_all;
-        Ok(match step {
-            Step::Unspecified => return Err(ApiError::field("step", "missing")),
-            Step::Stage => self
-                .importer()
-                .staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?),
-            Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
-            Step::Suspend | Step::NoteOverdue | Step::Resume => {
-                rows.into_iter().map(|row| suspension_step(step, row)).collect::<Result<_, _>>()?
-            }
-            Step::NoteRows => rows.chunks(MAX_NOTED_ROWS).map(noting_step).collect::<Result<_, _>>()?,
-            Step::Records | Step::Report | Step::Follow | Step::NoteColumns => Vec::new(),
-            Step::Show => vec![RunStep::Show],
-            Step::Finish => vec![RunStep::Finish],
-            Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],
-        })
-    }
-
-    async fn change(&self, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
-        let revision = row.revision;
-        if let Some(v1::ImportRevocation { public_keys: keys, password, narrowing, .. }) = row.revocation.clone() {
-            let (username, revoked) = (name::username(&row.username)?, LostCredentials { keys, password });
-            if narrowing.is_empty() {
-                return Ok(RunStep::Revoke { username, revision, revoked });
-            }
-            let row = codec::decode(&narrowing).map_err(|error| ApiError::field("narrowing", error))?;
-            return Ok(RunStep::Narrow { username, revision, revoked, row });
-        }
-        if row.user_json.is_empty() {
-            return Ok(RunStep::Disable { username: name::username(&row.username)?, revision });
-        }
-        Ok(match self.planned_user(row).await? {
-            (user, secrets) if row.merges => RunStep::Merge { user: user.into(), revision, secrets },
-            (user, secrets) if secrets == *UserSecrets::NONE => RunStep::Change { user: user.into(), revision },
-            (user, secrets) => RunStep::ChangeWith { user: user.into(), revision, secrets },
-        })
-    }
-
-    async fn planned_user(&self, row: &v1::PlannedRow) -> Result<(ImportedUser, UserSecrets), ApiError> {
-        self.importer().imported_user(&row.user_json, |_| row.password_mark[..].try_into().ok()).await
-    }
-
     fn run(&self, source: &Name, advanced: StepsOutcome) -> Response<v1::RunResponse> {
         let state = self.service.local_state();
         let source = state.source(source).map(|source| source_message(&state, source));
         let (unconfirmed_nodes, log_index) = (numbers(&advanced.unconfirmed), state.applied_index());
         answer(log_index, v1::RunResponse { source, misfits: advanced.misfits, unconfirmed_nodes, log_index })
     }
-}
-
-fn suspension_step(step: Step, row: v1::PlannedRow) -> Result<RunStep, ApiError> {
-    let username = name::username(&row.username)?;
-    if step == Step::Resume {
-        return Ok(RunStep::Resume { username });
-    }
-    Ok(RunStep::Suspend { username, reason: row.failure, locks_out: step == Step::Suspend })
-}
-
-fn noting_step(rows: &[v1::PlannedRow]) -> Result<RunStep, ApiError> {
-    let mut dates = Vec::new();
-    for row in rows {
-        dates.push((name::username(&row.username)?, row.created_at));
-    }
-    Ok(RunStep::NoteRows(dates))
-}
-
-fn source(text: &str) -> Result<Name, ApiError> {
-    check_plain_name("source", text)?;
-    Ok(Name::parse(text)?)
-}
-
-fn plan_base(base: Option<v1::PlanBase>) -> Result<PlanBase, ApiError> {
-    let v1::PlanBase { cluster_id, source: name, follows, sealed_key } = base.unwrap_or_default();
-    Ok(PlanBase { cluster_id, source: source(&name)?, follows, sealed_key })
-}
-
-fn bounded<T>(field: &str, items: Vec<T>) -> Result<Vec<T>, ApiError> {
-    if items.len() > MAX_ROWS { Err(ApiError::field(field, format_args!("more than {MAX_ROWS}"))) } else { Ok(items) }
 }
 
 fn source_message(state: &State, source: &Source) -> v1::ImportSource {

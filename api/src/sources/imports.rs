@@ -2,13 +2,17 @@
 //! node first reports how each user would change (the plan), and later proposes those changes to Raft (the run).
 
 mod folders;
+pub(crate) mod input;
 mod plan;
 mod records;
 mod refused;
+mod revocations;
 mod run;
 mod secrets;
 pub(crate) mod settle;
+mod steps;
 mod symlinks;
+mod verdicts;
 
 use std::sync::Arc;
 
@@ -16,7 +20,7 @@ use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::level::{ACCOUNTS, IMPORTS};
 use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
-pub(crate) use self::plan::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
+use self::plan::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 pub(crate) use self::run::{StepsOutcome, stale};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};

@@ -7,14 +7,14 @@ use flotilla_model::{PlannedRound, Unapplied, User, Username, codec};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Credentials;
 
-use super::GrpcAdapter;
+use super::Importer;
 use super::verdicts::mark;
 use crate::service::vault::PasswordMarker;
 
 /// The number of ways to read one password.
 const MAX_READINGS: usize = 8;
 
-impl GrpcAdapter {
+impl Importer<'_> {
     /// Adds to `response` what a user of the source loses by a row that is not imported.
     pub(super) async fn add_revocation(
         &self,
@@ -30,7 +30,7 @@ impl GrpcAdapter {
         if let Some(json) = &row.user_json {
             let is_another_user = round.trial.is_same_row(&username, row.created_at) == Some(false);
 
-            let result = match self.importer().refused_user(round, user, json, &row.untold_fields).await {
+            let result = match self.refused_user(round, user, json, &row.untold_fields).await {
                 _ if is_another_user => Err(round.doubt(user, "its row has another created_at")),
                 Ok(rights) => {
                     let (narrows, result) = round.check_refused(user, &rights);

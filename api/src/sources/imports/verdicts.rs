@@ -6,28 +6,28 @@ use flotilla_proto::admin::v1::judge_rows_request::Row;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use serde_json::Value;
 
+use super::input::{bounded, plan_base};
 use super::revocations::check_imported;
-use super::{GrpcAdapter, bounded, plan_base};
+use super::settle::settle_ascii;
+use super::{Importer, Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::preview::flaws_of_settings;
 use crate::service::vault::PasswordMarker;
-use crate::sources::imports::settle::settle_ascii;
-use crate::sources::imports::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 
-impl GrpcAdapter {
-    pub(super) async fn verdicts(
+impl Importer<'_> {
+    pub(crate) async fn verdicts(
         &self,
         state: State,
         request: v1::JudgeRowsRequest,
     ) -> Result<v1::JudgeRowsResponse, ApiError> {
         let base = plan_base(request.base)?;
-        let (marker, mut response) = (self.importer().marker(&base)?, v1::JudgeRowsResponse::default());
+        let (marker, mut response) = (self.marker(&base)?, v1::JudgeRowsResponse::default());
         let mut round = PlannedRound::new(state, base.source, WallTime(wall_ms()));
         let tries_members = request.rows.is_empty() && request.credentials.is_empty();
         for record in bounded("records", request.records)? {
             let group = if tries_members { group_name(&record).map(|name| (name, round.trial.clone())) } else { None };
-            let mut verdict = self.record_verdict(&mut round, record, tries_members).await.unwrap_or_else(refused);
+            let mut verdict = self.record_message(&mut round, record, tries_members).await.unwrap_or_else(refused);
 
             if let Some((name, before)) = group.filter(|_| verdict.kind() == Kind::Change) {
                 let mut notes = self.service.reach_of_planned_group(before, &round.trial, name).await;
@@ -49,7 +49,7 @@ impl GrpcAdapter {
         Ok(response)
     }
 
-    async fn record_verdict(
+    async fn record_message(
         &self,
         round: &mut PlannedRound,
         mut record: v1::ImportRecord,
@@ -59,18 +59,18 @@ impl GrpcAdapter {
             return self.refused_record_verdict(round, &record, tries_members).await;
         }
         let mut json: Value = serde_json::from_str(&record.json).unwrap_or_default();
-        let note = self.importer().follow_links(&round.trial, &mut json, record.depth_in_home > 0).await?;
+        let note = self.follow_links(&round.trial, &mut json, record.depth_in_home > 0).await?;
         if note.is_some() {
             record.json = json.to_string();
         }
-        if let Some((verdict, kept)) = self.importer().group_merge_verdict(round, &record, tries_members).await? {
-            let notes = [Vec::from_iter(kept), self.importer().record_flaws(&round.trial, &record)].concat();
+        if let Some((verdict, kept)) = self.group_merge_verdict(round, &record, tries_members).await? {
+            let notes = [Vec::from_iter(kept), self.record_flaws(&round.trial, &record)].concat();
             return Ok(v1::RowVerdict { merges: true, ..self.verdict_message(verdict, &record.json, false, notes)? });
         }
         let PlannedRound { trial, source, .. } = round;
-        let verdict = self.importer().record_verdict(trial, source, &record, tries_members).await?;
+        let verdict = self.record_verdict(trial, source, &record, tries_members).await?;
         let mut notes = Vec::from_iter(note.clone());
-        notes.extend(self.importer().record_flaws(trial, &record));
+        notes.extend(self.record_flaws(trial, &record));
         self.verdict_message(verdict, &record.json, note.is_some(), notes)
     }
 
@@ -81,11 +81,11 @@ impl GrpcAdapter {
         tries_members: bool,
     ) -> Result<v1::RowVerdict, ApiError> {
         if record.kind == "folder" {
-            self.importer().refused_folder(round, record).await?;
+            self.refused_folder(round, record).await?;
             return Ok(of(Kind::Unchanged));
         }
 
-        let (verdict, narrowing) = self.importer().refused_group(round, record, tries_members).await?;
+        let (verdict, narrowing) = self.refused_group(round, record, tries_members).await?;
         let Verdict::Change { difference, revision } = verdict else { return Ok(of(Kind::Unchanged)) };
         Ok(v1::RowVerdict { fields: difference.fields, revision, narrowing, ..of(Kind::Change) })
     }
@@ -101,9 +101,9 @@ impl GrpcAdapter {
         let PlannedRound { trial: state, source, .. } = round;
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
         if !row.overwrite {
-            self.importer().refuse_new_exemption(state, &json)?;
+            self.refuse_new_exemption(state, &json)?;
         }
-        let settled = self.importer().settle_user(state, Some(source), &mut json);
+        let settled = self.settle_user(state, Some(source), &mut json);
         let has_ascii = ftp_ascii.is_some_and(|for_new| settle_ascii(state, Some(source), &mut json, for_new));
         let is_rewritten = has_ascii || settled.is_some();
         if is_rewritten {
@@ -111,7 +111,7 @@ impl GrpcAdapter {
         }
         let digest = &row.password_digest;
         let marked = |name: &str| (!digest.is_empty()).then(|| mark(marker, digest, name));
-        let wanted = self.importer().imported_user(&row.user_json, marked).await?;
+        let wanted = self.imported_user(&row.user_json, marked).await?;
         let username = &wanted.0.username;
         if let Some(field) = state.sign_of_another_user(source, &wanted.0, row.created_at) {
             let reason = another_user_conflict(field);
@@ -153,9 +153,7 @@ impl GrpcAdapter {
         let noted = |kind| v1::RowVerdict { reason: notes.join("; "), ..of(kind) };
         let to_write = |kind| {
             let or_plain = |sealed: String| if sealed.is_empty() && is_rewritten { json.to_owned() } else { sealed };
-            self.importer()
-                .sealed_row(json)
-                .map(|sealed| v1::RowVerdict { sealed_json: or_plain(sealed), ..noted(kind) })
+            self.sealed_row(json).map(|sealed| v1::RowVerdict { sealed_json: or_plain(sealed), ..noted(kind) })
         };
         Ok(match verdict {
             Verdict::Create => to_write(Kind::Create)?,
