@@ -18,6 +18,9 @@ use crate::backup::seal::BackupKey;
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_api::service::backups";
+
 /// A backup that is ready to be sent.
 pub struct Backup {
     pub state: Arc<State>,
@@ -31,6 +34,7 @@ impl Service {
         caller.authorize(Verb::SaveBackup)?;
         let state = self.state(false).await?;
         tracing::info!(
+            target: LOG_TARGET,
             sender = "backup",
             caller = caller.name,
             log_index = state.applied_index(),
@@ -50,7 +54,12 @@ impl Service {
         let backup = self.backup(caller, with_history).await?;
         Ok(Download::written_by(backup.state.applied_index(), move |out| {
             backup.write_file(out, key.as_ref()).inspect_err(|error| {
-                tracing::warn!(sender = "backup", error = format!("{error:#}"), "a backup was not completed");
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    sender = "backup",
+                    error = format!("{error:#}"),
+                    "a backup was not completed"
+                );
             })
         }))
     }
@@ -107,7 +116,13 @@ impl Backup {
         }
         let coverage = reader.finish()?;
         for (first, last) in coverage.missing.into_iter().map(|gap| gap.into_inner()) {
-            tracing::warn!(sender = "backup", first, last, "the backup lacks events that no reachable node has");
+            tracing::warn!(
+                target: LOG_TARGET,
+                sender = "backup",
+                first,
+                last,
+                "the backup lacks events that no reachable node has"
+            );
             end.missing.push(v1::BackupGap { first, last });
         }
         send(Part::End(v1::BackupEnd { events: coverage.events, ..end }))

@@ -21,6 +21,9 @@ use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::requests;
 
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_api::service::browser";
+
 const LOCAL_LOGIN_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// The maximum number of logins in memory. A further one ends the oldest.
 const MAX_LOCAL_LOGINS: usize = 256;
@@ -128,7 +131,13 @@ impl Service {
                 let until = Instant::now() + LOCAL_LOGIN_LIFETIME;
                 requests::record_caller(&caller.name);
                 let ip = source.map(|source| source.ip().to_canonical().to_string()).unwrap_or_default();
-                tracing::info!(sender = "login_admin", username = %name, ip, "read-only login without a quorum");
+                tracing::info!(
+                    target: LOG_TARGET,
+                    sender = "login_admin",
+                    username = %name,
+                    ip,
+                    "read-only login without a quorum"
+                );
                 let mut logins = self.local_logins.0.lock();
                 logins.push_front(LocalLogin { hash: hash(&token), caller, until, applied_index });
                 logins.truncate(MAX_LOCAL_LOGINS);

@@ -13,6 +13,9 @@ use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::human::value::sanitize;
 
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_api::service::home_folders";
+
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
@@ -49,7 +52,14 @@ impl Service {
         }
         if !made.is_empty() {
             let (by, username) = (caller.actor(), user.username.as_str());
-            tracing::info!(sender = "admin", by, username, folders = made.join(", "), "folders were made");
+            tracing::info!(
+                target: LOG_TARGET,
+                sender = "admin",
+                by,
+                username,
+                folders = made.join(", "),
+                "folders were made"
+            );
         }
         if problems.is_empty() {
             return Ok(made);

@@ -15,6 +15,9 @@ use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::join_token::JoinToken;
 
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_api::service::membership";
+
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for a removed node's lease to expire. This allows for the lease duration (6 s), its safety margins
@@ -58,7 +61,7 @@ impl Service {
             if level.is_some_and(|level| level < known) {
                 let (actor, command) = (format!("node {}", self.cluster.node()), Command::RaiseFeatureLevel(known));
                 if let Err(error) = self.cluster.submit(CommandId::Unnumbered, &actor, command, DEADLINE).await {
-                    tracing::debug!(sender = "api", %error, "the feature level is not raised yet");
+                    tracing::debug!(target: LOG_TARGET, sender = "api", %error, "the feature level is not raised yet");
                 }
             }
             if applied.changed().await.is_err() {
@@ -137,7 +140,13 @@ impl Service {
     /// as a leadership transfer must still work when Raft cannot commit.
     pub(super) async fn note(&self, caller: &Caller, note: Note) {
         if let Err(error) = self.change(caller, None, Command::Note(note.clone())).await {
-            tracing::warn!(sender = "api", ?note, error = error.message, "what is asked for is not in the history");
+            tracing::warn!(
+                target: LOG_TARGET,
+                sender = "api",
+                ?note,
+                error = error.message,
+                "what is asked for is not in the history"
+            );
         }
     }
 

@@ -22,6 +22,9 @@ use crate::access::{RecordAction, Verb};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_api::service::records";
+
 /// The checks and warnings that the API applies to one type of record, in addition to the state machine's validation.
 pub trait RecordPolicy: Spec {
     /// Checks that the caller may change a record from `before` to `after`. `after` is `None` for a deletion.
@@ -142,7 +145,13 @@ impl RecordPolicy for AdminSpec {
         let keys = api_keys_of(state, name);
         if before.password_hash != after.password_hash && !keys.is_empty() {
             let api_keys = keys.join(", ");
-            tracing::warn!(sender = "admin", username = %name, api_keys, "the password is new; the admin's API keys go on");
+            tracing::warn!(
+                target: LOG_TARGET,
+                sender = "admin",
+                username = %name,
+                api_keys,
+                "the password is new; the admin's API keys go on"
+            );
         }
     }
 }

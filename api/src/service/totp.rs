@@ -16,6 +16,9 @@ use crate::access::Verb;
 use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_api::service::totp";
+
 /// The header that carries the code of an admin's login.
 pub const CODE_HEADER: &str = "x-sftpgo-otp";
 
@@ -126,7 +129,7 @@ impl Service {
         let (owner, wait) = (TotpOwner::Admin(name.clone()), request_context::cap_timeout(DEADLINE));
         let Err(error) = self.codes()?.spend(&*self.cluster, owner, code.as_bytes(), wait).await else { return Ok(()) };
         let ip = caller.source.map(|source| source.ip().to_canonical().to_string()).unwrap_or_default();
-        tracing::info!(sender = "login_admin", username = %name, ip, %error, "login refused");
+        tracing::info!(target: LOG_TARGET, sender = "login_admin", username = %name, ip, %error, "login refused");
         Err(match error {
             CodeError::Unavailable(why) => ApiError::new(Code::Unavailable, why),
             CodeError::Throttled { seconds } => {
