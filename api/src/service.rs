@@ -14,6 +14,7 @@ pub mod connections;
 mod cuts;
 pub mod download;
 pub mod dry_run;
+mod early_arrivals;
 pub mod events;
 pub mod filesystem;
 pub mod folders;
@@ -25,6 +26,7 @@ mod host_keys;
 pub(crate) mod identity;
 pub mod input;
 pub mod links;
+mod local_logins;
 pub(crate) mod login_methods;
 pub mod logins;
 pub mod membership;
@@ -62,6 +64,7 @@ mod unused_passwords;
 pub mod uploads;
 mod user_names;
 pub mod user_search;
+mod user_walks;
 pub mod users;
 pub mod vault;
 pub mod visibility;
@@ -196,7 +199,7 @@ pub struct Service {
     /// Verifies one-time codes. It is `None` only in tests.
     codes: Option<Arc<flotilla_session::login::Codes>>,
     throttle: Arc<Throttle>,
-    local_logins: browser::LocalLogins,
+    local_logins: local_logins::LocalLogins,
     /// Performs the operations that need the cluster's secret keys. It is `None` only in tests.
     vault: Option<Arc<dyn vault::Vault>>,
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
@@ -211,8 +214,8 @@ pub struct Service {
     pub(crate) loads: progress::Loads,
     reports: monitor::ReportCache,
     stuck_scans: monitor::StuckScanCache,
-    user_walks: user_search::UserWalks,
-    early_arrivals: automations::EarlyArrivals,
+    user_walks: user_walks::UserWalks,
+    early_arrivals: early_arrivals::EarlyArrivals,
 }
 
 impl Service {
@@ -229,7 +232,7 @@ impl Service {
             decoys: Decoys::default(),
             codes: None,
             throttle: Arc::default(),
-            local_logins: browser::LocalLogins::default(),
+            local_logins: local_logins::LocalLogins::default(),
             vault: None,
             filesystems: None,
             core: None,
@@ -240,8 +243,8 @@ impl Service {
             loads: progress::Loads::default(),
             reports: monitor::ReportCache::default(),
             stuck_scans: monitor::StuckScanCache::default(),
-            user_walks: user_search::UserWalks::default(),
-            early_arrivals: automations::EarlyArrivals::default(),
+            user_walks: user_walks::UserWalks::default(),
+            early_arrivals: early_arrivals::EarlyArrivals::default(),
         }
     }
 

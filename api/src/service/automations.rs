@@ -13,7 +13,6 @@ use flotilla_model::command::{AutomationCommand, AutomationStep, MAX_JOBS, Put, 
 use flotilla_model::{AutomationSpec, Command, LogIndex, Name, RequestId, State};
 use flotilla_proto::admin::v1;
 
-pub(super) use self::expected::EarlyArrivals;
 pub use self::run::RunRequest;
 pub use self::trial::TestRequest;
 use super::actions::{ActionChange, ActionSelection};

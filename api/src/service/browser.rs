@@ -2,18 +2,17 @@
 //!
 //! Without a quorum, no token can enter the log. A correct password then gives a read-only login in this node's memory.
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use flotilla_auth::name;
-use flotilla_model::{AdminSpec, LogIndex, TokenKind};
-use parking_lot::Mutex;
+use flotilla_model::{AdminSpec, TokenKind};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::checks::PasswordKind;
 use super::identity::by_token;
+use super::local_logins::LocalLogin;
 use super::record_input::AdminInput;
 use super::tokens::new_secret;
 use super::{Caller, DEADLINE, STATUS_BARRIER, Service, request_context};
@@ -38,18 +37,6 @@ pub struct BrowserRequest<'a> {
     pub target: &'a str,
     /// The encoded form of a request that may change something. Such a request needs a quorum.
     pub form: Option<String>,
-}
-
-/// The logins that this node granted without a quorum.
-#[derive(Default)]
-pub(super) struct LocalLogins(Mutex<VecDeque<LocalLogin>>);
-
-struct LocalLogin {
-    hash: [u8; 32],
-    caller: Caller,
-    until: Instant,
-    /// The state that the password was checked against. Any later log entry ends the login.
-    applied_index: LogIndex,
 }
 
 impl Service {

@@ -24,7 +24,8 @@ pub use self::order::{SortKey, UserOrder};
 pub use self::parse::{quote, with_term};
 pub use self::summary::{UserState, UserSummary};
 use self::walk::Search;
-pub use self::watchlist::{NEAR_EXPIRY, NEAR_QUOTA, Watched, Watchlist};
+pub use self::watchlist::{NEAR_EXPIRY, NEAR_QUOTA};
+pub use super::user_walks::{Watched, Watchlist};
 use super::{Caller, Service, request_context};
 use crate::access::Verb;
 use crate::clock::wall_ms;
@@ -72,21 +73,6 @@ pub struct FoundUsers {
     pub incomplete: bool,
     /// The token that continues the search. It is empty only at the end.
     pub next_page_token: String,
-}
-
-/// The limits and the cache that all searches on a node share.
-pub(super) struct UserWalks {
-    budgeted: Arc<Semaphore>,
-    /// The turn of the walks over all users. They queue apart, so that they delay no other search.
-    full: Arc<Semaphore>,
-    watchlists: watchlist::Cache,
-}
-
-impl Default for UserWalks {
-    fn default() -> Self {
-        let (budgeted, full) = (Arc::new(Semaphore::new(2)), Arc::new(Semaphore::new(1)));
-        UserWalks { budgeted, full, watchlists: watchlist::Cache::default() }
-    }
 }
 
 impl Service {

@@ -1,12 +1,10 @@
 //! Lists today's expected files. It is cheap enough to be read once a second.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use flotilla_archive::{EventFilter, Search};
 use flotilla_model::{
     Automation, AutomationSpec, Deadline, LogIndex, MarkValue, Outcome, Queue, RecordKind, State, Trigger, User,
-    Username,
 };
 use flotilla_proto::admin::v1;
 use flotilla_session::jobs::automations::deadline::{day_of, due_times, missed_period, window};
@@ -21,11 +19,6 @@ use crate::service::{Caller, Service};
 const MAX_EXPECTED: usize = 1_000;
 const MAX_REMEMBERED: usize = 100_000;
 const STATES: [&str; 5] = ["missing", "unknown", "late", "waiting", "come"];
-
-/// How far the history was searched for a file that is not yet judged, by the automation's revision, its name, the user
-/// and the due time. It comes with whether the file has come. `u64::MAX` means that this is final.
-pub(crate) type EarlyArrivals =
-    parking_lot::Mutex<HashMap<(LogIndex, flotilla_model::Name, Username, u64), (u64, bool)>>;
 
 impl Service {
     /// Returns each user's last verdict of today, and its next due time if that is today. A miss stays until the next

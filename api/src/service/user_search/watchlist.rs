@@ -2,12 +2,11 @@
 //!
 //! A call walks the caller's users if their last walk is a minute old. Nothing runs between calls.
 
-use std::collections::HashMap;
 use std::ops::Bound::Unbounded;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_model::{Name, RoleSpec, State, Username};
+use flotilla_model::{Name, State, Username};
 
 use super::filter::Filter;
 use super::order::{Lowest, SortKey, UserOrder};
@@ -17,6 +16,7 @@ use super::{UserSummary, run_walk, wait_for_turn};
 use crate::access::Verb;
 use crate::clock::wall_ms;
 use crate::error::ApiError;
+use crate::service::user_walks::{Watched, Watchlist};
 use crate::service::{Caller, Service};
 
 /// The filter line of [`Watchlist::near_quota`].
@@ -25,43 +25,6 @@ pub const NEAR_QUOTA: &str = "quota>90";
 pub const NEAR_EXPIRY: &str = "expires<14d";
 const MAX_AGE: Duration = Duration::from_secs(60);
 const MAX_WORST: usize = 100;
-
-/// The users who need attention, among those that the caller may see.
-#[derive(Clone, Debug)]
-pub struct Watchlist {
-    /// The time of the walk, in ms since 1970.
-    pub counted_at: u64,
-    /// The number of users at that time.
-    pub total: usize,
-    pub near_quota: Watched,
-    pub near_expiry: Watched,
-}
-
-/// The users who meet one condition. A user enters at the next walk, and a listed one leaves at once.
-#[derive(Clone, Debug)]
-pub struct Watched {
-    pub count: usize,
-    /// At most 100 users with their current values, the worst first.
-    pub worst: Vec<UserSummary>,
-}
-
-/// The last walk of each tenant, and that of all users.
-#[derive(Default)]
-pub(super) struct Cache(parking_lot::Mutex<HashMap<Option<Name>, Slot>>);
-
-/// A walk's result. The walking thread holds the lock, so that concurrent callers share one walk.
-type Slot = Arc<tokio::sync::Mutex<Option<(Instant, Arc<Watchlist>)>>>;
-
-impl Cache {
-    /// Returns a tenant's slot. Adding one drops those of deleted roles.
-    fn slot(&self, state: &State, tenant: &Option<Name>) -> Slot {
-        let mut slots = self.0.lock();
-        if !slots.contains_key(tenant) {
-            slots.retain(|role, _| role.as_ref().is_none_or(|role| state.record::<RoleSpec>(role).is_some()));
-        }
-        Arc::clone(slots.entry(tenant.clone()).or_default())
-    }
-}
 
 impl Service {
     /// Returns the caller's watchlist, and the state that its rows were read from.
