@@ -8,8 +8,9 @@ use axum::http::HeaderMap;
 use crate::access::Verb;
 use crate::error::ApiError;
 use crate::requests;
-use crate::service::identity::Origin;
-use crate::service::{Caller, Service, request_context};
+use crate::service::callers::identity::Origin;
+use crate::service::request::request_context;
+use crate::service::{Caller, Service};
 
 /// A protocol-independent description of one gRPC or REST request.
 pub(crate) struct ApiCall<'a> {

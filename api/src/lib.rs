@@ -30,8 +30,8 @@ pub use readiness::Readiness;
 pub use requests::{HTTPD, REQUESTS};
 pub use rest::openapi;
 pub use server::{ApiServer, Config, ServerCertificate, Tls, TlsError, TlsMaterial};
-pub use service::filesystem::{FilesystemError, Filesystems, WithSecret};
-pub use service::vault::{HostKeyChange, HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
+pub use service::nodes::vault::{HostKeyChange, HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
+pub use service::records::filesystem::{FilesystemError, Filesystems, WithSecret};
 pub use service::{Caller, Service};
 
 /// The name of a cluster's first admin token, and the default of `token reset`.

@@ -30,7 +30,7 @@ pub use self::tls::{ServerCertificate, Tls, TlsError, TlsMaterial};
 use crate::access::Verb;
 use crate::readiness::Readiness;
 use crate::service::Service;
-use crate::service::identity::Origin;
+use crate::service::callers::identity::Origin;
 use crate::{grpc, requests, rest};
 
 /// How long running requests may continue at shutdown. It covers a write's longest waits: 10 s for a quorum, and 1 s

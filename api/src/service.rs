@@ -1,73 +1,11 @@
 //! The service layer shared by gRPC and REST. It authorizes callers, reads the replicated state and proposes changes.
 //! After a change revokes access, it waits for the nodes to close the affected sessions.
 
-pub mod actions;
-pub mod api_keys;
-mod authorities;
-pub mod automations;
-pub mod backups;
-pub mod bans;
-pub mod browser;
-pub mod checks;
-pub mod cluster;
-pub mod connections;
-mod cuts;
-pub mod download;
-pub mod dry_run;
-mod early_arrivals;
-pub mod events;
-pub mod filesystem;
-pub mod folders;
-pub(crate) mod foreign_homes;
-pub(crate) mod group_members;
-pub mod groups;
-mod home_folders;
-mod host_keys;
-pub(crate) mod identity;
-pub mod input;
-pub mod links;
-mod local_logins;
-pub(crate) mod login_methods;
-pub mod logins;
-pub mod membership;
-pub mod monitor;
-pub mod mounts;
-pub mod moves;
-pub mod omitted;
-mod own_password;
-pub mod presets;
-pub mod preview;
-pub mod progress;
-mod quorum;
-pub mod quotas;
-mod reach;
-pub mod record_input;
+pub mod activity;
+pub mod callers;
+pub mod nodes;
 pub mod records;
-pub mod request_context;
-mod retention_changes;
-mod retry;
-mod roles;
-pub mod rows;
-pub(crate) mod rule_input;
-pub mod rule_status;
-pub mod sessions;
-pub mod setups;
-pub(crate) mod ssh_clients;
-mod storages;
-pub mod summary;
-mod tenants;
-mod throttle;
-pub mod tokens;
-pub mod totp;
-pub(crate) mod unsupported;
-mod unused_passwords;
-pub mod uploads;
-mod user_names;
-pub mod user_search;
-mod user_walks;
-pub mod users;
-pub mod vault;
-pub mod visibility;
+pub mod request;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -82,9 +20,14 @@ use flotilla_model::{
 };
 use futures::{StreamExt, TryStreamExt};
 
-use self::checks::{Password, PasswordKind};
-pub use self::identity::Caller;
-use self::throttle::Throttle;
+use self::activity::{early_arrivals, progress};
+pub use self::callers::identity::Caller;
+use self::callers::local_logins;
+use self::callers::throttle::Throttle;
+use self::nodes::{monitor, vault};
+use self::records::{dry_run, filesystem, user_walks};
+use self::request::checks::{self, Password, PasswordKind};
+use self::request::{cuts, request_context};
 use crate::error::{ApiError, Code};
 
 /// How long a write or a linearizable read may wait for a quorum.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use async_trait::async_trait;
 use flotilla_api::Service;
-use flotilla_api::service::preview::flaws_of_settings;
+use flotilla_api::service::records::preview::flaws_of_settings;
 use flotilla_api::sources::directories::{Answer, AnswerOutcome, DirectoryBounds, DirectoryLogins};
 use flotilla_auth::password::MAX_PASSWORD_BYTES;
 use flotilla_session::Credential;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use flotilla_api::human::settings::label;
-use flotilla_api::service::{AppliedChange, request_context};
+use flotilla_api::service::AppliedChange;
+use flotilla_api::service::request::request_context;
 use flotilla_api::{Caller, Service, Verb};
 use flotilla_model::RequestId;
 use maud::{Markup, Render, html};

@@ -1,7 +1,7 @@
 //! The frame around every page: the document, the navigation, the top bar and the outage banner.
 
 use axum::response::{Html, IntoResponse, Response};
-use flotilla_api::service::summary::Summary;
+use flotilla_api::service::nodes::summary::Summary;
 use maud::{Markup, html};
 
 use crate::context::Context;

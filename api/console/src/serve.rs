@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use flotilla_api::service::browser::BrowserRequest;
+use flotilla_api::service::callers::browser::BrowserRequest;
 use flotilla_api::{ApiError, Code};
 use http::header;
 use uuid::Uuid;

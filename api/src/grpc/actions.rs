@@ -6,7 +6,7 @@ use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_size, request_id, result};
-use crate::service::actions::{ActionChange, ActionPage, ActionSelection};
+use crate::service::activity::actions::{ActionChange, ActionPage, ActionSelection};
 
 /// The prefix that ties a page token to the list of actions.
 const LIST: &str = "actions";

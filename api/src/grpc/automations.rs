@@ -8,9 +8,9 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_size, request_id, result};
 use crate::service::AppliedChange;
-use crate::service::actions::{ActionChange, ActionSelection};
-use crate::service::automations::{RunRequest, TestRequest};
-use crate::service::rows::PageRequest;
+use crate::service::activity::actions::{ActionChange, ActionSelection};
+use crate::service::activity::automations::{RunRequest, TestRequest};
+use crate::service::request::rows::PageRequest;
 
 /// The prefix that ties a page token to the list of automations.
 const LIST: &str = "automations";

@@ -11,8 +11,8 @@ use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller};
 use crate::error::ApiError;
-use crate::service::cluster::NodeView;
-use crate::service::progress::Goal;
+use crate::service::activity::progress::Goal;
+use crate::service::nodes::cluster::NodeView;
 
 #[flotilla_macros::async_impl]
 impl Cluster for GrpcAdapter {

@@ -7,7 +7,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
 use crate::error::ApiError;
-use crate::service::setups::SetupDemand;
+use crate::service::records::setups::SetupDemand;
 
 #[flotilla_macros::async_impl]
 impl Credentials for GrpcAdapter {

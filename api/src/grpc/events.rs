@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_size};
 use crate::human::change::ChangeView;
-use crate::service::events::{
+use crate::service::activity::events::{
     DayTotal, EventCursor, EventSearch, EventView, ExportFormat, MissingEvents, PageOptions, Position, page_too_large,
 };
 

@@ -15,7 +15,7 @@ use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_token};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::logins::numbers;
+use crate::service::activity::logins::numbers;
 use crate::sources::imports::input::{bounded, plan_base, source};
 use crate::sources::imports::{Importer, PlanBase, StepsOutcome, stale};
 

@@ -7,7 +7,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
-use crate::service::rows::PageRequest;
+use crate::service::request::rows::PageRequest;
 
 /// The prefix that ties a page token to the list of links.
 const LIST: &str = "links";

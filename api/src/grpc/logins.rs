@@ -8,8 +8,8 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_size, request_id, result};
 use crate::error::ApiError;
-use crate::service::bans::parse_range;
-use crate::service::logins::LoginFilter;
+use crate::service::activity::logins::LoginFilter;
+use crate::service::records::bans::parse_range;
 
 #[flotilla_macros::async_impl]
 impl Logins for GrpcAdapter {

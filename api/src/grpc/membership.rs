@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
 use crate::service::AppliedChange;
-use crate::service::vault::{HostKeyView, ImportedHostKeys};
+use crate::service::nodes::vault::{HostKeyView, ImportedHostKeys};
 
 #[flotilla_macros::async_impl]
 impl Membership for GrpcAdapter {

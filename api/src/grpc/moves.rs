@@ -11,7 +11,7 @@ use super::progress::ProgressStream;
 use super::reply::{answer, caller, request_id, result};
 use super::users::filesystem;
 use crate::service::AppliedChange;
-use crate::service::moves::{MoveAction, MoveInput};
+use crate::service::activity::moves::{MoveAction, MoveInput};
 
 type Answer = Result<Response<v1::MoveChange>, Status>;
 

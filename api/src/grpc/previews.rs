@@ -12,8 +12,8 @@ use super::logins::list_entry;
 use super::records::mask;
 use super::reply::{answer, caller};
 use crate::error::ApiError;
-use crate::service::bans::parse_range;
-use crate::service::preview::Preview;
+use crate::service::records::bans::parse_range;
+use crate::service::records::preview::Preview;
 
 type Answer = Result<Response<v1::UpdatePreview>, Status>;
 

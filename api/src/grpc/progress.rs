@@ -9,7 +9,7 @@ use tonic::{Response, Status};
 
 use super::GrpcAdapter;
 use crate::error::ApiError;
-use crate::service::progress::Progress;
+use crate::service::activity::progress::Progress;
 
 pub(super) type ProgressStream = Pin<Box<dyn Stream<Item = Result<v1::Progress, Status>> + Send>>;
 

@@ -11,8 +11,9 @@ use tonic_types::{ErrorDetails, StatusExt};
 use super::digest::DigestFilter;
 use crate::error::{ApiError, Code};
 use crate::requests;
-use crate::service::checks::PasswordKind;
-use crate::service::{AppliedChange, Caller, request_context};
+use crate::service::request::checks::PasswordKind;
+use crate::service::request::request_context;
+use crate::service::{AppliedChange, Caller};
 
 const DOMAIN: &str = "flotilla";
 

@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
-use crate::service::rule_status::{retention_run, transfer_usage};
+use crate::service::activity::rule_status::{retention_run, transfer_usage};
 
 #[flotilla_macros::async_impl]
 impl TransferQuotas for GrpcAdapter {

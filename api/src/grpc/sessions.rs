@@ -14,9 +14,9 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
-use crate::service::connections::SessionActivity;
-use crate::service::sessions::SessionUpdate;
-use crate::service::ssh_clients::ClientSearch;
+use crate::service::activity::connections::SessionActivity;
+use crate::service::activity::sessions::SessionUpdate;
+use crate::service::activity::ssh_clients::ClientSearch;
 
 /// The prefix that ties a page token to the list of sessions.
 const LIST: &str = "sessions";

@@ -11,9 +11,9 @@ use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
 use crate::service::AppliedChange;
-use crate::service::api_keys::{ApiKeyInput, ApiKeyView, view};
-use crate::service::record_input::cannot_change;
-use crate::service::rows::PageRequest;
+use crate::service::callers::api_keys::{ApiKeyInput, ApiKeyView, view};
+use crate::service::records::record_input::cannot_change;
+use crate::service::request::rows::PageRequest;
 
 /// The prefix that ties a page token to the list of API keys.
 const LIST: &str = "api_keys";

@@ -12,14 +12,15 @@ use super::reply::{
     answer, caller, is_stale, page_after, page_size, page_token, password_kind, request_id, result, status,
 };
 use crate::error::ApiError;
-use crate::service::dry_run::{AccessAnswer, AccessQuestion, Finding};
-use crate::service::filesystem::WithSecret;
-use crate::service::input::UserInput;
-use crate::service::presets::Preset;
-use crate::service::preview::flaws_of_user;
-use crate::service::rule_input::folder_name;
-use crate::service::user_search::{UserQuery, UserSummary};
-use crate::service::{AppliedChange, Caller, request_context};
+use crate::service::records::dry_run::{AccessAnswer, AccessQuestion, Finding};
+use crate::service::records::filesystem::WithSecret;
+use crate::service::records::input::UserInput;
+use crate::service::records::presets::Preset;
+use crate::service::records::preview::flaws_of_user;
+use crate::service::records::rule_input::folder_name;
+use crate::service::records::user_search::{UserQuery, UserSummary};
+use crate::service::request::request_context;
+use crate::service::{AppliedChange, Caller};
 
 /// The prefix that ties a page token to the list of users.
 const LIST: &str = "users";

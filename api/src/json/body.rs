@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::known::OUTPUT_ONLY;
 use crate::error::ApiError;
-use crate::service::request_context;
+use crate::service::request::request_context;
 
 /// A type that can be parsed from a JSON request body.
 pub(crate) trait FromJsonBody: Sized {

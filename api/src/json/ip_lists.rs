@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use super::body::{FromJsonBody, deserialize_body};
 use crate::error::ApiError;
-use crate::service::bans::parse_range;
-use crate::service::request_context;
+use crate::service::records::bans::parse_range;
+use crate::service::request::request_context;
 
 /// An entry of the block list or the safe list.
 #[derive(Serialize, JsonSchema)]

@@ -17,10 +17,10 @@ pub use self::group::group_of_json;
 use super::body::{FromJsonBody, deserialize_body};
 use super::known;
 use crate::error::ApiError;
-use crate::service::omitted::OmittedFields;
-use crate::service::records::RecordPolicy;
-use crate::service::rule_input::portal_rights;
-use crate::service::visibility::{visible_description, visible_referrers};
+use crate::service::callers::visibility::{visible_description, visible_referrers};
+use crate::service::records::generic::RecordPolicy;
+use crate::service::records::omitted::OmittedFields;
+use crate::service::records::rule_input::portal_rights;
 use crate::service::{AppliedChange, Caller, Service};
 
 /// The JSON representation of a kind of record.

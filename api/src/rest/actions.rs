@@ -14,8 +14,8 @@ use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::actions::{ActionChange, ActionSelection};
-use crate::service::users::MAX_PAGE;
+use crate::service::activity::actions::{ActionChange, ActionSelection};
+use crate::service::records::users::MAX_PAGE;
 use crate::service::{Caller, Service};
 
 /// A page of hook calls, oldest first. It may be short although more follow.

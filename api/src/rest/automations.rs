@@ -15,8 +15,8 @@ use super::reply::{JsonResponse, Message, done, location};
 use super::{ChangeHeaders, ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::actions::{ActionChange, ActionSelection};
-use crate::service::automations::{RunRequest, TestRequest};
+use crate::service::activity::actions::{ActionChange, ActionSelection};
+use crate::service::activity::automations::{RunRequest, TestRequest};
 use crate::service::{Caller, Service};
 
 type Answer<T = Message, const STATUS: u16 = 200> = Result<JsonResponse<T, STATUS>, ErrorResponse>;

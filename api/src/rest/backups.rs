@@ -19,7 +19,7 @@ use super::reply::LOG_INDEX;
 use crate::backup::seal::BackupKey;
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::download::Download;
+use crate::service::request::download::Download;
 use crate::service::{Caller, Service};
 
 const MEDIA_TYPE: &str = "application/octet-stream";

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::ErrorResponse;
 use super::reply::JsonResponse;
-use crate::service::cluster::NodeView;
+use crate::service::nodes::cluster::NodeView;
 use crate::service::{Caller, Service};
 
 /// The responding node's view of the cluster.

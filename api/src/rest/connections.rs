@@ -14,7 +14,7 @@ use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::connections::SessionActivity;
+use crate::service::activity::connections::SessionActivity;
 use crate::service::{Caller, Service};
 
 /// A session.

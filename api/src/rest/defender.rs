@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
-use crate::service::logins::SFTP_DOOR;
+use crate::service::activity::logins::SFTP_DOOR;
 use crate::service::{Caller, Service};
 
 /// A temporarily banned client.

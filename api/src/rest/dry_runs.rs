@@ -15,8 +15,8 @@ use crate::WithSecret;
 use crate::json::ip_lists::IpListEntryInput;
 use crate::json::shape::JsonRecord;
 use crate::json::user::UserBody;
-use crate::service::dry_run::{AccessAnswer, AccessQuestion};
-use crate::service::preview::Preview;
+use crate::service::records::dry_run::{AccessAnswer, AccessQuestion};
+use crate::service::records::preview::Preview;
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]

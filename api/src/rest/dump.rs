@@ -15,7 +15,7 @@ use super::extract::{JsonBody, QueryParams};
 use super::reply::{self, JsonResponse, Message};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::{ApiError, Code};
-use crate::service::download::Download;
+use crate::service::request::download::Download;
 use crate::service::{Caller, Service};
 use crate::sources::dumps::{
     DumpInput, DumpShown, Dumps, LoadMode, LoadOptions, MAX_RECORDS_WITH_ID, ScanAfterLoad, SftpgoOptions,

@@ -25,7 +25,7 @@ use super::document::{Operation, OperationPart};
 use super::extract::QueryParams;
 use super::reply::{JsonResponse, ReadOptions, error_body};
 use crate::error::ApiError;
-use crate::service::events::{EventCursor, EventPage, EventSearch, PageOptions, Position};
+use crate::service::activity::events::{EventCursor, EventPage, EventSearch, PageOptions, Position};
 use crate::service::{Caller, Service};
 
 /// The maximum page size.

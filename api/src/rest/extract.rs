@@ -16,8 +16,8 @@ use super::ErrorResponse;
 use super::document::{Operation, OperationPart};
 use crate::error::{ApiError, Code};
 use crate::json::body::{FromJsonBody, parse_body};
-use crate::service::rows::PageRequest;
-use crate::service::users::MAX_PAGE;
+use crate::service::records::users::MAX_PAGE;
+use crate::service::request::rows::PageRequest;
 
 /// The query parameters that a route accepts.
 pub(super) struct RouteParameters {

@@ -14,7 +14,7 @@ use super::reply::JsonResponse;
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::vault::{HostKeyView, ImportedHostKeys};
+use crate::service::nodes::vault::{HostKeyView, ImportedHostKeys};
 use crate::service::{Caller, Service};
 
 fn shown(keys: Vec<HostKeyView>) -> Vec<v1::HostKey> {

@@ -14,8 +14,8 @@ use super::reply::{JsonResponse, Message, done, location};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::ip_lists::{IpListEntry, IpListEntryInput, check_type, with_bits};
-use crate::service::bans::parse_range;
-use crate::service::users::MAX_PAGE;
+use crate::service::records::bans::parse_range;
+use crate::service::records::users::MAX_PAGE;
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]

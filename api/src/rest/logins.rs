@@ -12,7 +12,7 @@ use super::extract::QueryParams;
 use super::reply::{JsonResponse, Message, ReadOptions, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
-use crate::service::logins::LoginFilter;
+use crate::service::activity::logins::LoginFilter;
 use crate::service::{Caller, Service};
 
 const MAX_LIMIT: usize = 1_000;

@@ -15,7 +15,7 @@ use super::tokens::not_shown_again;
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::membership::RemovalOutcome;
+use crate::service::nodes::membership::RemovalOutcome;
 use crate::service::{Caller, Service};
 
 const DEFAULT_LIFE_SECONDS: u32 = 3_600;

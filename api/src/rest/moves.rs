@@ -14,7 +14,7 @@ use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::moves::{MoveAction, MoveInput};
+use crate::service::activity::moves::{MoveAction, MoveInput};
 use crate::service::{Caller, Service};
 
 /// A request to move a user's files to a new home folder, which must be empty. Specify the new home with either

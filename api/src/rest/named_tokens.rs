@@ -17,7 +17,7 @@ use super::tokens::not_shown_again;
 use super::{ChangeHeaders, ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::tokens::new_secret;
+use crate::service::callers::tokens::new_secret;
 use crate::service::{Caller, Service};
 
 pub(super) async fn list(

@@ -15,7 +15,8 @@ use serde_json::json;
 use super::document::{Method, Operation, OperationPart};
 use super::extract::QueryParams;
 use crate::error::{ApiError, Code};
-use crate::service::{AppliedChange, request_context};
+use crate::service::AppliedChange;
+use crate::service::request::request_context;
 
 /// A JSON response. One of its headers gives the Raft log index at which the data was read or written.
 pub(crate) struct JsonResponse<T, const STATUS: u16 = 200> {

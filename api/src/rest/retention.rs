@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::extract::QueryParams;
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
-use crate::service::rule_status::retention_run;
+use crate::service::activity::rule_status::retention_run;
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]

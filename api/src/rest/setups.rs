@@ -11,7 +11,7 @@ use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
-use crate::service::setups::SetupDemand;
+use crate::service::records::setups::SetupDemand;
 use crate::service::{Caller, Service};
 
 impl FromJsonBody for SetupDemand {

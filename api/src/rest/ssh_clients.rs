@@ -13,7 +13,7 @@ use super::ErrorResponse;
 use super::extract::QueryParams;
 use super::reply::JsonResponse;
 use crate::error::ApiError;
-use crate::service::ssh_clients::ClientSearch;
+use crate::service::activity::ssh_clients::ClientSearch;
 use crate::service::{Caller, Service};
 
 /// The number of clients after which a page ends with its user.

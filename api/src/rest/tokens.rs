@@ -19,8 +19,8 @@ use crate::error::{ApiError, Code};
 use crate::human::date::rfc3339;
 use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::known;
-use crate::service::api_keys::{ApiKeyInput, ApiKeyView, key_id};
-use crate::service::tokens::new_secret;
+use crate::service::callers::api_keys::{ApiKeyInput, ApiKeyView, key_id};
+use crate::service::callers::tokens::new_secret;
 use crate::service::{AppliedChange, Caller, Service};
 
 /// Builds the error for a retried request whose first attempt generated a secret. `what` names the secret.

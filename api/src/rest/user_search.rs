@@ -11,7 +11,7 @@ use super::extract::QueryParams;
 use super::reply::JsonResponse;
 use super::{ErrorResponse, ReadOptions};
 use crate::json::user::UserShown;
-use crate::service::user_search::{FoundUsers, UserQuery, UserSummary};
+use crate::service::records::user_search::{FoundUsers, UserQuery, UserSummary};
 use crate::service::{Caller, Service};
 
 const DEFAULT_LIMIT: usize = 100;

@@ -15,12 +15,12 @@ use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::user::{UserBody, UserShown};
-use crate::service::checks::PasswordKind;
-use crate::service::filesystem::WithSecret;
-use crate::service::input::UserInput;
-use crate::service::omitted::OmittedFields;
-use crate::service::presets::Preset;
-use crate::service::users::{CreatedUser, UserFilter};
+use crate::service::records::filesystem::WithSecret;
+use crate::service::records::input::UserInput;
+use crate::service::records::omitted::OmittedFields;
+use crate::service::records::presets::Preset;
+use crate::service::records::users::{CreatedUser, UserFilter};
+use crate::service::request::checks::PasswordKind;
 use crate::service::{Caller, Service};
 
 /// Builds a user's response body, including its quota usage and activity.

@@ -25,8 +25,8 @@ pub(crate) use self::run::{StepsOutcome, stale};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::json::user::user_of_json;
-use crate::service::checks::PasswordKind;
-use crate::service::input::UserInput;
+use crate::service::records::input::UserInput;
+use crate::service::request::checks::PasswordKind;
 use crate::service::{Caller, Service};
 
 /// The preconditions of a plan for importing users. The plan is valid only for this cluster and this import source, and

@@ -99,7 +99,7 @@ async fn list(client: &Client, stale: bool) -> Result<Output, CliError> {
 }
 
 fn as_understood(address: &str) -> String {
-    flotilla_api::service::bans::parse_range("address", address)
+    flotilla_api::service::records::bans::parse_range("address", address)
         .map_or_else(|_| address.to_owned(), |it| it.to_string())
 }
 

@@ -51,7 +51,7 @@ async fn log_in(globals: &Globals, username: &str, password: &str, code: Option<
         tonic::Request::new(v1::LoginRequest { hash: Sha256::digest(&token).to_vec(), ..Default::default() });
     if let Some(code) = code {
         let code = code.parse().map_err(|_| CliError::usage("--code: give six digits"))?;
-        request.metadata_mut().insert(flotilla_api::service::totp::CODE_HEADER, code);
+        request.metadata_mut().insert(flotilla_api::service::callers::totp::CODE_HEADER, code);
     }
     client.tokens().login(request).await?;
     Client::connect_as(globals, |_| Bearer::new("Bearer", &token)).await

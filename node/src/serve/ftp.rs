@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use flotilla_api::service::dry_run::FtpOffer;
+use flotilla_api::service::records::dry_run::FtpOffer;
 use flotilla_console::FtpsListener;
 use flotilla_ftp::{FtpServer, RelayConfig, TlsMode};
 

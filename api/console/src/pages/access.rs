@@ -6,7 +6,7 @@ use flotilla_api::Verb;
 use flotilla_api::access::RecordAction;
 use flotilla_api::human::permissions::operations;
 use flotilla_api::human::protocols::label;
-use flotilla_api::service::dry_run::{AccessAnswer, AccessQuestion, Finding};
+use flotilla_api::service::records::dry_run::{AccessAnswer, AccessQuestion, Finding};
 use flotilla_model::{Protocol, RecordKind};
 use maud::{Markup, html};
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use flotilla_api::access::RecordAction;
 use flotilla_api::human::automation::{details, needs_attention, steps};
-use flotilla_api::service::actions::{ActionChange, ActionSelection};
-use flotilla_api::service::automations::TestRequest;
-use flotilla_api::service::rows::PageRequest;
+use flotilla_api::service::activity::actions::{ActionChange, ActionSelection};
+use flotilla_api::service::activity::automations::TestRequest;
+use flotilla_api::service::request::rows::PageRequest;
 use flotilla_api::{ApiError, Verb};
 use flotilla_proto::admin::v1::{Automation, AutomationOutcome, AutomationStatus, AutomationTrial, ExpectedFile};
 use maud::{Markup, html};

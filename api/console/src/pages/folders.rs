@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_api::Verb;
 use flotilla_api::access::RecordAction::{Create, Delete, Get, List, Update};
-use flotilla_api::service::visibility::sees_record;
+use flotilla_api::service::callers::visibility::sees_record;
 use flotilla_model::{Folder, FolderSpec, Group, GroupSpec, Mount, Name, RecordKind, Referrer, State};
 use maud::{Markup, html};
 

@@ -9,10 +9,10 @@ use flotilla_api::Verb;
 use flotilla_api::access::RecordAction::{Create, Delete, Get, List, Update};
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::settings::membership;
-use flotilla_api::service::events::EventSearch;
-use flotilla_api::service::groups::as_user;
-use flotilla_api::service::preview::flaws_of_group;
-use flotilla_api::service::user_search::UserState;
+use flotilla_api::service::activity::events::EventSearch;
+use flotilla_api::service::records::groups::as_user;
+use flotilla_api::service::records::preview::flaws_of_group;
+use flotilla_api::service::records::user_search::UserState;
 use flotilla_model::{Group, GroupSpec, RecordKind, State, User};
 use maud::{Markup, html};
 

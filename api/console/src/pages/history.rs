@@ -13,7 +13,7 @@ mod timeline;
 use std::sync::Arc;
 
 use flotilla_api::human::date;
-use flotilla_api::service::events::{EventSearch, kinds};
+use flotilla_api::service::activity::events::{EventSearch, kinds};
 use flotilla_api::{ApiError, Verb};
 use maud::{Markup, html};
 

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use flotilla_api::human::date;
-use flotilla_api::service::logins::LoginFilter;
+use flotilla_api::service::activity::logins::LoginFilter;
 use flotilla_api::{ApiError, Verb};
 use flotilla_auth::name::find_login_user;
 use flotilla_cluster::login_monitor::{FTP_CLIENT, RefusedLogin};

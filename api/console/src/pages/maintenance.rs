@@ -8,7 +8,7 @@ use axum::body::Body;
 use flotilla_api::backup::seal::BackupKey;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::date;
-use flotilla_api::service::download::Download;
+use flotilla_api::service::request::download::Download;
 use flotilla_api::sources::dumps::Dumps;
 use flotilla_api::{ApiError, Verb};
 use maud::{Markup, html};

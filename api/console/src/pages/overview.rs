@@ -8,7 +8,7 @@ mod traffic;
 
 use std::sync::Arc;
 
-use flotilla_api::service::monitor::{LiveSession, MeteredTransfer, RefusedUser, Traffic};
+use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer, RefusedUser, Traffic};
 use flotilla_api::{ApiError, Code, Verb};
 use maud::{Markup, html};
 

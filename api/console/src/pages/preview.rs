@@ -2,7 +2,7 @@
 
 use flotilla_api::human::examples::example_of_setting;
 use flotilla_api::human::settings::label;
-use flotilla_api::service::preview::Preview;
+use flotilla_api::service::records::preview::Preview;
 use flotilla_api::{ApiError, Code};
 use maud::{Markup, html};
 

@@ -5,10 +5,10 @@ mod form;
 use std::sync::Arc;
 
 use flotilla_api::access::RecordAction::{Create, Get, Update};
-use flotilla_api::service::events::NamePart;
-use flotilla_api::service::preview::Preview;
-use flotilla_api::service::records::RecordPolicy;
-use flotilla_api::service::visibility::sees_record;
+use flotilla_api::service::activity::events::NamePart;
+use flotilla_api::service::callers::visibility::sees_record;
+use flotilla_api::service::records::generic::RecordPolicy;
+use flotilla_api::service::records::preview::Preview;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{Name, Record, RecordKind, Referrer, State, User};
 use maud::{Markup, html};

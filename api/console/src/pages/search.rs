@@ -5,8 +5,8 @@ mod address;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use flotilla_api::service::events::EventSearch;
-use flotilla_api::service::user_search::{UserQuery, quote};
+use flotilla_api::service::activity::events::EventSearch;
+use flotilla_api::service::records::user_search::{UserQuery, quote};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{FolderSpec, GroupSpec};
 use maud::{Markup, html};

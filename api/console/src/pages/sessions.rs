@@ -5,7 +5,7 @@ mod end;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flotilla_api::service::monitor::{LiveSession, MeteredTransfer};
+use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer};
 use flotilla_api::{ApiError, Verb};
 use maud::{Markup, html};
 

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use flotilla_api::Verb;
 use flotilla_api::clock::wall_ms;
-use flotilla_api::service::preview::flaws_of_user;
-use flotilla_api::service::user_search::UserState;
+use flotilla_api::service::records::preview::flaws_of_user;
+use flotilla_api::service::records::user_search::UserState;
 use flotilla_model::{Status, User};
 use maud::{Markup, html};
 

@@ -7,7 +7,7 @@ pub mod table;
 
 use std::sync::Arc;
 
-use flotilla_api::service::user_search::{FoundUsers, UserQuery};
+use flotilla_api::service::records::user_search::{FoundUsers, UserQuery};
 use flotilla_api::{ApiError, Verb};
 use maud::{Markup, html};
 

@@ -1,7 +1,7 @@
 //! Draws sparklines and the traffic chart as inline SVG.
 
 use flotilla_api::human::size;
-use flotilla_api::service::monitor::Rates;
+use flotilla_api::service::nodes::monitor::Rates;
 use maud::{Markup, html};
 
 const WIDTH: u64 = 900;

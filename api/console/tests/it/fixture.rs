@@ -120,7 +120,7 @@ impl Site {
             allow_list: Vec::new(),
             allow_api_key_auth: false,
         };
-        let (admin, token) = (Name::parse(name).expect("a name"), flotilla_api::service::tokens::new_secret());
+        let (admin, token) = (Name::parse(name).expect("a name"), flotilla_api::service::callers::tokens::new_secret());
         self.apply(AdminSpec::put(Put { name: admin.clone(), expected: WriteCondition::Absent, spec }));
         let revision = self.cluster.state().record::<AdminSpec>(&admin).expect("the admin").revision;
         let (hash, expires_at) = (Sha256::digest(&token).into(), flotilla_api::clock::wall_ms() + 7_200_000);

@@ -11,11 +11,11 @@ use crate::grpc::GrpcAdapter;
 use crate::grpc::reply::{password_kind, status};
 use crate::grpc::users::{filesystem, rules};
 use crate::service::Caller;
-use crate::service::folders::folder_usage;
-use crate::service::omitted::{OmittedFields, OmittedOfMount};
-use crate::service::record_input::{AdminInput, FolderInput, GroupInput, cannot_change, set_admin_field};
-use crate::service::rule_input::portal_rights;
-use crate::service::visibility::{ReferrerNames, visible_description, visible_referrers};
+use crate::service::callers::visibility::{ReferrerNames, visible_description, visible_referrers};
+use crate::service::records::folders::folder_usage;
+use crate::service::records::omitted::{OmittedFields, OmittedOfMount};
+use crate::service::records::record_input::{AdminInput, FolderInput, GroupInput, cannot_change, set_admin_field};
+use crate::service::records::rule_input::portal_rights;
 
 /// A function that applies an update request to the stored record.
 type Edit<'a, S> = Box<dyn Fn(&mut S) -> Result<(), ApiError> + Send + Sync + 'a>;

@@ -11,10 +11,10 @@ use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::known;
 use crate::json::user::{Nothing, Totp};
-use crate::service::checks::{PasswordKind, is_lock};
-use crate::service::omitted::OmittedFields;
-use crate::service::record_input::AdminInput;
-use crate::service::totp::check_enrolled;
+use crate::service::callers::totp::check_enrolled;
+use crate::service::records::omitted::OmittedFields;
+use crate::service::records::record_input::AdminInput;
+use crate::service::request::checks::{PasswordKind, is_lock};
 use crate::service::{Caller, Service};
 
 const UNSUPPORTED_FILTERS: [&str; 4] =

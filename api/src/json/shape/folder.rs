@@ -11,10 +11,10 @@ use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::known;
 use crate::json::user::{Filesystem, is_unset};
-use crate::service::folders::folder_usage;
-use crate::service::omitted::OmittedFields;
-use crate::service::record_input::FolderInput;
-use crate::service::visibility::visible_referrers;
+use crate::service::callers::visibility::visible_referrers;
+use crate::service::records::folders::folder_usage;
+use crate::service::records::omitted::OmittedFields;
+use crate::service::records::record_input::FolderInput;
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]

@@ -15,10 +15,10 @@ use crate::json::known;
 use crate::json::user::{
     Filesystem, FiltersBody, MountBody, PermissionName, RulesShown, Totp, TransferLimits, permissions_shown,
 };
-use crate::service::groups::in_settings;
-use crate::service::omitted::OmittedFields;
-use crate::service::record_input::GroupInput;
-use crate::service::visibility::visible_referrers;
+use crate::service::callers::visibility::visible_referrers;
+use crate::service::records::groups::in_settings;
+use crate::service::records::omitted::OmittedFields;
+use crate::service::records::record_input::GroupInput;
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]

@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::rules::{AccessTimeJson, MountBody, PatternsJson, RetentionJson, flag};
 use crate::error::ApiError;
 use crate::json::known;
-use crate::service::omitted::OmittedFields;
-use crate::service::rule_input::MIB;
+use crate::service::records::omitted::OmittedFields;
+use crate::service::records::rule_input::MIB;
 
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]

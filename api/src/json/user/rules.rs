@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::ApiError;
 use crate::human::rules::{parse_clock, parse_end};
-use crate::service::omitted::OmittedOfMount;
-use crate::service::rule_input::folder_name;
+use crate::service::records::omitted::OmittedOfMount;
+use crate::service::records::rule_input::folder_name;
 
 /// A mounted folder, identified by name. The folder's own fields, such as `mapped_path`, are ignored.
 #[derive(Default, Deserialize, JsonSchema)]

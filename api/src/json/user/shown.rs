@@ -10,7 +10,8 @@ use serde_json::Value;
 use super::{MembershipBody, PermissionName, RulesShown, Totp, is_unset};
 use crate::clock::wall_ms;
 use crate::json::shape::MountShown;
-use crate::service::{Service, request_context};
+use crate::service::Service;
+use crate::service::request::request_context;
 
 /// A user, with its own values. A member also has `effective`, which includes the values of its groups.
 #[derive(Serialize, JsonSchema)]

@@ -16,7 +16,7 @@ use super::search::SearchQuery;
 use crate::rest::document::{Operation, OperationPart};
 use crate::rest::extract::QueryParams;
 use crate::rest::reply::{ErrorResponse, LOG_INDEX};
-use crate::service::events::{EventCursor, ExportFormat, Position};
+use crate::service::activity::events::{EventCursor, ExportFormat, Position};
 use crate::service::{Caller, Service};
 
 const JSON_LINES: &str = "application/x-ndjson";

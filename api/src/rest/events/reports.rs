@@ -12,7 +12,7 @@ use super::search::time;
 use crate::human::date::{parse_from, parse_until};
 use crate::rest::extract::QueryParams;
 use crate::rest::reply::{ErrorResponse, JsonResponse, ReadOptions};
-use crate::service::events::{EventSearch, FileLife, Totals};
+use crate::service::activity::events::{EventSearch, FileLife, Totals};
 use crate::service::{Caller, Service};
 
 #[derive(Deserialize, JsonSchema)]

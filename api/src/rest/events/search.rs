@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use crate::error::ApiError;
 use crate::human::date;
-use crate::service::events::EventSearch;
+use crate::service::activity::events::EventSearch;
 
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct SearchQuery {

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::round::Round;
 use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
-use crate::service::checks::{self, Password, PasswordKind};
+use crate::service::request::checks::{self, Password, PasswordKind};
 
 impl Round<'_> {
     /// Returns the hash to store. The stored one stays while it fits, because a new salt would end the user's sessions.

@@ -16,9 +16,9 @@ use super::identity::{self, Identity};
 use super::{Answer, DirectoryBounds, DirectoryLogins};
 use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
-use crate::service::dry_run::apply_to_clone;
-use crate::service::filesystem::WithSecret;
-use crate::service::foreign_homes::other_tenant;
+use crate::service::records::dry_run::apply_to_clone;
+use crate::service::records::filesystem::WithSecret;
+use crate::service::records::foreign_homes::other_tenant;
 use crate::service::{Caller, Service};
 
 /// How often an answer is merged again because the user has changed, as it does during parallel first logins.

@@ -9,8 +9,8 @@ use super::{Answer, DirectoryBounds, DirectoryLogins};
 use crate::error::ApiError;
 use crate::json::body::FromJsonBody;
 use crate::json::user::{UserBody, UserShown};
-use crate::service::input::UserInput;
-use crate::service::totp::check_enrolled;
+use crate::service::callers::totp::check_enrolled;
+use crate::service::records::input::UserInput;
 
 /// SFTPGo's filters that restrict nothing over SFTP or FTP.
 const IGNORED_FILTERS: [&str; 9] = [

@@ -14,7 +14,7 @@ use crate::error::{ApiError, Code};
 use crate::json::ip_lists::IpListEntry;
 use crate::json::shape::JsonRecord;
 use crate::json::user::{Nothing, UserShown};
-use crate::service::download::Download;
+use crate::service::request::download::Download;
 use crate::service::{Caller, Service};
 
 /// The number of users per chunk of a streamed dump.

@@ -9,9 +9,9 @@ use flotilla_model::{Command, CommandId, FolderSpec, GroupSpec, Name, State, Use
 
 use super::validate::ValidatedDump;
 use crate::error::ApiError;
-use crate::service::dry_run::apply_to_clone;
-use crate::service::folders::place;
-use crate::service::mounts::RequestedQuota;
+use crate::service::records::dry_run::apply_to_clone;
+use crate::service::records::folders::place;
+use crate::service::records::mounts::RequestedQuota;
 
 impl ValidatedDump {
     pub(super) fn complete_folders(&mut self, state: &State) -> Result<(), ApiError> {

@@ -12,9 +12,9 @@ use crate::error::ApiError;
 use crate::json::body::FromJsonBody;
 use crate::json::shape::{GroupBody, JsonRecord, parse_name};
 use crate::service::Service;
-use crate::service::filesystem::is_local;
-use crate::service::groups::dormant_group;
-use crate::service::record_input::GroupInput;
+use crate::service::records::filesystem::is_local;
+use crate::service::records::groups::dormant_group;
+use crate::service::records::record_input::GroupInput;
 
 /// Parses one group. In Flotilla's own dump it stays as active or dormant as it was.
 ///

@@ -12,7 +12,7 @@ use super::{DumpInput, Dumps, SftpgoOptions};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::json::shape::{JsonRecord, replace};
-use crate::service::progress::LoadGuard;
+use crate::service::activity::progress::LoadGuard;
 use crate::service::{AppliedChange, Caller, Service, change_each, merge_outcomes};
 
 /// The most records that are deduplicated one by one. Each uses two request ids. The cluster must retain all of them

@@ -14,12 +14,12 @@ use crate::json::ip_lists::IpListEntryInput;
 use crate::json::shape::{JsonRecord, parse_name, path};
 use crate::json::user::UserBody;
 use crate::service::Service;
-use crate::service::checks::is_lock;
-use crate::service::groups::dormant_settings;
-use crate::service::omitted::OmittedFields;
-use crate::service::preview::{flaws_of_folder, flaws_of_group, flaws_of_settings};
-use crate::service::progress::LoadGuard;
-use crate::service::unsupported::check_groups;
+use crate::service::activity::progress::LoadGuard;
+use crate::service::records::groups::dormant_settings;
+use crate::service::records::omitted::OmittedFields;
+use crate::service::records::preview::{flaws_of_folder, flaws_of_group, flaws_of_settings};
+use crate::service::records::unsupported::check_groups;
+use crate::service::request::checks::is_lock;
 use crate::sources::imports::Importer;
 
 /// The maximum number of records that the response reports as having settings without effect.
@@ -107,7 +107,7 @@ impl ValidatedDump {
         let state = service.local_state();
         let groups = BTreeMap::from_iter(self.groups.iter().map(|(name, (spec, _))| (name, spec)));
         self.users.iter().enumerate().try_for_each(|(at, (name, user, _))| {
-            crate::service::login_methods::warn_if_locked(&state, name, &user.record.filters);
+            crate::service::records::login_methods::warn_if_locked(&state, name, &user.record.filters);
             check_groups(&state, name, &user.record.groups, |group| groups.get(group).copied())
                 .map_err(|error| in_row("users", at, error))
         })
@@ -196,7 +196,7 @@ fn parse_ip_lists(service: &Service, loading: &LoadGuard, rows: Option<Vec<Value
         let entry = IpListEntryInput::from_json(row).map_err(of_row)?;
         if entry.is_for_other_services() {
             let text = "ip_lists: entries for rate limiters or WebDAV are left out, and so is an allow list for HTTP";
-            crate::service::request_context::warn(text.into());
+            crate::service::request::request_context::warn(text.into());
             continue;
         }
         service.require_feature_level(flotilla_model::level::ACCOUNTS, "a block or safe list")?;

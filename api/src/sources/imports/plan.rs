@@ -10,8 +10,8 @@ use flotilla_model::{
 use super::{Importer, PlanBase, cluster_id, stale_plan_error};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::foreign_homes::other_tenant;
-use crate::service::vault::PasswordMarker;
+use crate::service::nodes::vault::PasswordMarker;
+use crate::service::records::foreign_homes::other_tenant;
 use flotilla_model::merge::merge;
 
 pub(crate) enum Verdict {

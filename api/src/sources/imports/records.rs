@@ -14,8 +14,9 @@ use serde_json::Value;
 use super::{Importer, StepsOutcome, Verdict};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::preview::{flaws_of_folder, flaws_of_group};
-use crate::service::{Caller, group_members};
+use crate::service::Caller;
+use crate::service::records::group_members;
+use crate::service::records::preview::{flaws_of_folder, flaws_of_group};
 
 impl Importer<'_> {
     pub(super) fn imported_record(&self, state: &State, given: &ImportRecord) -> Result<ImportedRecord, ApiError> {

@@ -9,7 +9,7 @@ use flotilla_proto::admin::v1::judge_rows_request::Credentials;
 
 use super::Importer;
 use super::verdicts::mark;
-use crate::service::vault::PasswordMarker;
+use crate::service::nodes::vault::PasswordMarker;
 
 /// The number of ways to read one password.
 const MAX_READINGS: usize = 8;

@@ -16,7 +16,8 @@ use super::plan::case_conflict;
 use super::{Importer, PlanBase, cluster_id, stale_plan_error};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, request_context};
+use crate::service::request::request_context;
+use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS};
 
 /// The number of rounds that a followed import may miss before it counts as stopped.
 const MISSED_ROUNDS: u64 = 3;

@@ -12,8 +12,8 @@ use super::settle::settle_ascii;
 use super::{Importer, Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
-use crate::service::preview::flaws_of_settings;
-use crate::service::vault::PasswordMarker;
+use crate::service::nodes::vault::PasswordMarker;
+use crate::service::records::preview::flaws_of_settings;
 
 impl Importer<'_> {
     pub(crate) async fn verdicts(

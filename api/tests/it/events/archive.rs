@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::http::{Method, StatusCode};
-use flotilla_api::service::events::verify_export;
+use flotilla_api::service::activity::events::verify_export;
 use flotilla_archive::{Archive, Verifier};
 use flotilla_cluster::{Cluster as _, EventArchive};
 use flotilla_model::command::{FilesCommand, MAX_FILE_EVENTS};

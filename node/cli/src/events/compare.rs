@@ -1,7 +1,7 @@
 //! `flotilla events verify --compare`: repeats an export's search in the cluster, and compares the events.
 
 use flotilla_api::human::date;
-use flotilla_api::service::events::{EventsDigest, ExportScope};
+use flotilla_api::service::activity::events::{EventsDigest, ExportScope};
 use flotilla_proto::admin::v1;
 
 use super::filter::CHANGES;

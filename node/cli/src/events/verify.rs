@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
-use flotilla_api::service::events::{CheckedExport, ExportScope, verify_export};
+use flotilla_api::service::activity::events::{CheckedExport, ExportScope, verify_export};
 use flotilla_archive::{FOLDER, Run, Store, Verifier};
 use serde_json::{Value, json};
 

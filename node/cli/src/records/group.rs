@@ -1,7 +1,7 @@
 //! The options, the output and the further verbs of `flotilla group`.
 
 use clap::{Args, Subcommand};
-use flotilla_api::service::preview::flaws_of_group;
+use flotilla_api::service::records::preview::flaws_of_group;
 use flotilla_model::{GroupSettings, GroupSpec};
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;

@@ -213,7 +213,7 @@ async fn verify_accepts_an_export_and_an_archive_and_notices_tampering() {
 fn forged(lines: &[&str], end: &Value) -> String {
     use sha2::{Digest, Sha256};
     let (text, mut end) = (String::from_iter(lines.iter().map(|line| format!("{line}\n"))), end.clone());
-    let scope: flotilla_api::service::events::ExportScope = serde_json::from_value(end.clone()).unwrap();
+    let scope: flotilla_api::service::activity::events::ExportScope = serde_json::from_value(end.clone()).unwrap();
     end["digest"] = hex::encode(Sha256::digest(text.clone() + &serde_json::to_string(&scope).unwrap())).into();
     end["events"] = lines.len().into();
     format!("{text}{end}\n")

@@ -3,7 +3,7 @@
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use flotilla_api::human::value::sanitize;
-use flotilla_api::service::presets::PRESETS;
+use flotilla_api::service::records::presets::PRESETS;
 use flotilla_proto::admin::v1;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use clap::Args;
-use flotilla_api::service::user_search::{MAX_FOUND, NEAR_EXPIRY, NEAR_QUOTA, SortKey, UserOrder};
+use flotilla_api::service::records::user_search::{MAX_FOUND, NEAR_EXPIRY, NEAR_QUOTA, SortKey, UserOrder};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 

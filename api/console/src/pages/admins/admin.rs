@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::ApiError;
-use flotilla_api::service::record_input::set_admin_field;
+use flotilla_api::service::records::record_input::set_admin_field;
 use flotilla_model::{AdminSpec, Name, RoleSpec};
 use maud::{Markup, html};
 

@@ -1,8 +1,8 @@
 //! The form for an admin: its values, its inputs, and the merge with another admin's change.
 
 use flotilla_api::ApiError;
-use flotilla_api::service::checks::PasswordKind;
-use flotilla_api::service::record_input::{ADMIN_FIELDS, AdminInput};
+use flotilla_api::service::records::record_input::{ADMIN_FIELDS, AdminInput};
+use flotilla_api::service::request::checks::PasswordKind;
 use flotilla_model::{Admin, Status};
 use maud::{Markup, html};
 

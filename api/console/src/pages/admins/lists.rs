@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use flotilla_api::clock::wall_ms;
-use flotilla_api::service::api_keys::ApiKeyView;
-use flotilla_api::service::rows::PageRequest;
+use flotilla_api::service::callers::api_keys::ApiKeyView;
+use flotilla_api::service::request::rows::PageRequest;
 use flotilla_model::{Admin, AdminSpec, LogIndex, Record, RoleSpec, Status, Token, TokenKind};
 use maud::{Markup, html};
 

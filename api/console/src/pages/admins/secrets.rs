@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use flotilla_api::ApiError;
 use flotilla_api::human::date;
-use flotilla_api::service::api_keys::{ApiKeyInput, key_id};
-use flotilla_api::service::tokens::new_secret;
+use flotilla_api::service::callers::api_keys::{ApiKeyInput, key_id};
+use flotilla_api::service::callers::tokens::new_secret;
 use flotilla_cluster::new_request_id;
 use maud::{Markup, html};
 use sha2::{Digest, Sha256};

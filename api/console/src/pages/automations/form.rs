@@ -173,7 +173,7 @@ async fn ask_or_save(cx: &Context) -> Outcome {
         let consequences = match cx.service.preview_automation(&cx.caller, automation, revision.is_none(), 0).await {
             Ok((_, trial)) => super::trial(cx, &trial),
             Err(error) if error.code == flotilla_api::Code::TooLarge => {
-                let warnings = flotilla_api::service::request_context::warnings();
+                let warnings = flotilla_api::service::request::request_context::warnings();
                 html! { (ui::warnings(&warnings, "")) p { "The history is too large for a dry run here." } }
             }
             Err(error) => return Err(error),

@@ -2,7 +2,7 @@
 
 use flotilla_api::Verb;
 use flotilla_api::access::RecordAction;
-use flotilla_api::service::rows::PageRequest;
+use flotilla_api::service::request::rows::PageRequest;
 use flotilla_model::{FolderSpec, GroupSpec, RoleSpec, Spec};
 use maud::{Markup, html};
 
@@ -68,7 +68,7 @@ impl Pickers {
     }
 }
 
-async fn names<S: Spec + flotilla_api::service::records::RecordPolicy>(cx: &Context) -> Vec<String> {
+async fn names<S: Spec + flotilla_api::service::records::generic::RecordPolicy>(cx: &Context) -> Vec<String> {
     if !cx.may(Verb::Record(RecordAction::List, S::KIND)) {
         return Vec::new();
     }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use flotilla_api::service::actions::{ActionChange, ActionPage, ActionSelection};
-use flotilla_api::service::events::{EventCursor, EventSearch, PageOptions, Position};
-use flotilla_api::service::monitor::HookFailure;
+use flotilla_api::service::activity::actions::{ActionChange, ActionPage, ActionSelection};
+use flotilla_api::service::activity::events::{EventCursor, EventSearch, PageOptions, Position};
+use flotilla_api::service::nodes::monitor::HookFailure;
 use flotilla_proto::admin::v1::Action;
 use maud::{Markup, html};
 

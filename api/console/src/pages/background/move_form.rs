@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_api::service::moves::{GRACE_SECONDS, MoveInput};
+use flotilla_api::service::activity::moves::{GRACE_SECONDS, MoveInput};
 use flotilla_api::{ApiError, Code};
 use flotilla_proto::admin::v1::Quota;
 use maud::html;

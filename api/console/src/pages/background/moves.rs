@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use flotilla_api::human::size;
-use flotilla_api::service::moves::MoveAction;
+use flotilla_api::service::activity::moves::MoveAction;
 use flotilla_proto::admin::v1::Move;
 use maud::{Markup, html};
 

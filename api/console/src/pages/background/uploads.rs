@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::human::size;
-use flotilla_api::service::rows::PageRequest;
+use flotilla_api::service::request::rows::PageRequest;
 use flotilla_proto::admin::v1::Upload;
 use maud::{Markup, html};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_api::service::cluster::NodeView;
+use flotilla_api::service::nodes::cluster::NodeView;
 use flotilla_api::{ApiError, Code};
 use flotilla_model::{NodeId, Refusal};
 use maud::{Markup, html};

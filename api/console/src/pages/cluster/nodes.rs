@@ -1,8 +1,8 @@
 //! The tables of nodes and of their certificates.
 
 use flotilla_api::clock::wall_ms;
-use flotilla_api::service::cluster::NodeView;
-use flotilla_api::service::monitor::NodeHealth;
+use flotilla_api::service::nodes::cluster::NodeView;
+use flotilla_api::service::nodes::monitor::NodeHealth;
 use maud::{Markup, Render, html};
 
 use super::status::NodeState;

@@ -1,8 +1,8 @@
 //! Puts the state of the cluster and of each node into words.
 
 use flotilla_api::ApiError;
-use flotilla_api::service::cluster::{ClusterView, NodeView};
-use flotilla_api::service::monitor::{ClusterActivity, NodeHealth};
+use flotilla_api::service::nodes::cluster::{ClusterView, NodeView};
+use flotilla_api::service::nodes::monitor::{ClusterActivity, NodeHealth};
 use maud::{Markup, Render, html};
 
 use crate::context::Context;

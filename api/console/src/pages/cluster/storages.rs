@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_api::human::size;
-use flotilla_api::service::monitor::StorageHealth;
+use flotilla_api::service::nodes::monitor::StorageHealth;
 use maud::{Markup, html};
 
 use super::Status;

@@ -1,8 +1,8 @@
 //! A folder's form and its row in the list.
 
 use flotilla_api::ApiError;
-use flotilla_api::service::preview::Preview;
-use flotilla_api::service::record_input::FolderInput;
+use flotilla_api::service::records::preview::Preview;
+use flotilla_api::service::records::record_input::FolderInput;
 use flotilla_model::{Folder, FolderSpec, Name, State};
 use maud::{Markup, html};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_api::human::permissions::{DROP, Level, READ, WRITE};
-use flotilla_api::service::preview::Preview;
+use flotilla_api::service::records::preview::Preview;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{GroupSpec, Mount, Name, Permission, Rule, UserPatch};
 use maud::{Markup, html};

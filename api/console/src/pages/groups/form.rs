@@ -1,9 +1,9 @@
 //! A group's form and its row in the list.
 
 use flotilla_api::ApiError;
-use flotilla_api::service::groups::as_user;
-use flotilla_api::service::preview::Preview;
-use flotilla_api::service::record_input::GroupInput;
+use flotilla_api::service::records::groups::as_user;
+use flotilla_api::service::records::preview::Preview;
+use flotilla_api::service::records::record_input::GroupInput;
 use flotilla_model::{Group, GroupSpec, Name, State};
 use maud::{Markup, html};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::human::settings::MEMBERSHIPS;
-use flotilla_api::service::request_context;
+use flotilla_api::service::request::request_context;
 use flotilla_api::{ApiError, Code, Verb};
 use flotilla_model::{MemberOf, Membership, Name, User, UserPatch};
 use maud::{Markup, html};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_api::human::past_rules;
-use flotilla_api::service::events::{EventSearch, EventView};
+use flotilla_api::service::activity::events::{EventSearch, EventView};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{FieldChange, Filters, Permission, Status, User, UserSpec};
 use maud::{Markup, html};

@@ -1,7 +1,7 @@
 //! Shows the fields of a change before and after it.
 
 use flotilla_api::human::change::{ChangeView, rows, setting};
-use flotilla_api::service::events::EventView;
+use flotilla_api::service::activity::events::EventView;
 use maud::{Markup, html};
 
 use crate::ui;

@@ -1,6 +1,6 @@
 //! Says how far an answer reaches and what it may lack, so that an empty one is not mistaken for proof.
 
-use flotilla_api::service::events::MissingEvents;
+use flotilla_api::service::activity::events::MissingEvents;
 use maud::{Markup, Render, html};
 
 use crate::context::Context;

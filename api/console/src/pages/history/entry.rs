@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use flotilla_api::human::event::{cut_reason, job, session_verb};
 use flotilla_api::human::size;
-use flotilla_api::service::events::EventView;
+use flotilla_api::service::activity::events::EventView;
 use flotilla_cluster::login_monitor::RefusedLogin;
 use flotilla_model::NodeId;
 use maud::{Markup, html};

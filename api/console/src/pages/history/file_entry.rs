@@ -2,7 +2,7 @@
 
 use flotilla_api::human::event::{file_words, is_move_to_folder};
 use flotilla_api::human::size;
-use flotilla_api::service::events::EventView;
+use flotilla_api::service::activity::events::EventView;
 use maud::{Markup, html};
 
 use super::entry::{Entry, detail, number, origin, reason, subject, username};

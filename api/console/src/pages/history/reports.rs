@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::{change, date};
-use flotilla_api::service::events::{DayTotal, EventSearch};
+use flotilla_api::service::activity::events::{DayTotal, EventSearch};
 use flotilla_api::{ApiError, Code};
 use flotilla_archive::DAY_MS;
 use maud::{Markup, Render, html};

@@ -1,7 +1,7 @@
 //! Reads one page of events, and finds out what that page may lack.
 
 use flotilla_api::ApiError;
-use flotilla_api::service::events::{EventCursor, EventPage, EventSearch, PageOptions, Position};
+use flotilla_api::service::activity::events::{EventCursor, EventPage, EventSearch, PageOptions, Position};
 use maud::{Markup, html};
 
 use super::coverage::Coverage;

@@ -2,7 +2,7 @@
 
 use flotilla_api::human::event::{actor, template};
 use flotilla_api::human::size;
-use flotilla_api::service::events::EventView;
+use flotilla_api::service::activity::events::EventView;
 use flotilla_model::AccountId;
 use maud::{Markup, Render, html};
 

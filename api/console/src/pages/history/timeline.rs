@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use flotilla_api::service::events::EventView;
+use flotilla_api::service::activity::events::EventView;
 use flotilla_cluster::login_monitor::RefusedLogin;
 use maud::{Markup, Render, html};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::service::AppliedChange;
-use flotilla_api::service::bans::parse_range;
+use flotilla_api::service::records::bans::parse_range;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{Ban, BanMode, BanSpec, Cidr};
 use maud::{Markup, html};

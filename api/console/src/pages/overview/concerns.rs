@@ -3,8 +3,8 @@
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::automation::{details, needs_attention};
 use flotilla_api::human::size;
-use flotilla_api::service::monitor::{Certificate, MountFlaw, NodeActivity, RefusedUser, Space};
-use flotilla_api::service::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
+use flotilla_api::service::nodes::monitor::{Certificate, MountFlaw, NodeActivity, RefusedUser, Space};
+use flotilla_api::service::records::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
 use flotilla_api::{ApiError, Verb};
 use flotilla_proto::admin::v1::Automation;
 use maud::{Markup, Render, html};

@@ -1,7 +1,7 @@
 //! The four figures at the top of the Overview.
 
 use flotilla_api::Verb;
-use flotilla_api::service::monitor::{Interval, Rates, Span};
+use flotilla_api::service::nodes::monitor::{Interval, Rates, Span};
 use maud::{Markup, html};
 
 use super::Facts;

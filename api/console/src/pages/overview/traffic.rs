@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use flotilla_api::clock::wall_ms;
-use flotilla_api::service::monitor::{LiveSession, MeteredTransfer, Rates, Span, Traffic, TrafficPoint};
+use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer, Rates, Span, Traffic, TrafficPoint};
 use flotilla_cluster::report::INTERVALS;
 use maud::{Markup, html};
 

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use flotilla_api::service::events::EventSearch;
-use flotilla_api::service::logins::LoginFilter;
+use flotilla_api::service::activity::events::EventSearch;
+use flotilla_api::service::activity::logins::LoginFilter;
 use flotilla_api::{ApiError, Code, Verb};
 use maud::{Markup, html};
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use flotilla_api::service::AppliedChange;
-use flotilla_api::service::monitor::LiveSession;
+use flotilla_api::service::nodes::monitor::LiveSession;
 use flotilla_api::{ApiError, Code};
 use flotilla_model::SessionId;
 use futures::{StreamExt, TryStreamExt, stream};

@@ -1,8 +1,8 @@
 //! A user's timeline, and the notice about its last refused login or failed upload.
 
 use flotilla_api::clock::wall_ms;
-use flotilla_api::service::events::{EventSearch, EventView};
-use flotilla_api::service::logins::LoginFilter;
+use flotilla_api::service::activity::events::{EventSearch, EventView};
+use flotilla_api::service::activity::logins::LoginFilter;
 use flotilla_api::{ApiError, Protocol, Verb};
 use flotilla_archive::DAY_MS;
 use flotilla_cluster::login_monitor::RefusedLogin;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_api::service::links::links_of;
+use flotilla_api::service::activity::links::links_of;
 use flotilla_model::{State, User};
 use maud::{Markup, html};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_api::ApiError;
 use flotilla_api::service::AppliedChange;
-use flotilla_api::service::checks::PasswordKind;
+use flotilla_api::service::request::checks::PasswordKind;
 use maud::html;
 
 use crate::context::Context;

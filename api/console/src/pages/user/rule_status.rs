@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_api::service::rule_status::{retention_run, transfer_usage};
+use flotilla_api::service::activity::rule_status::{retention_run, transfer_usage};
 use flotilla_model::{State, Transferred, User};
 use flotilla_proto::admin::v1;
 use maud::{Markup, html};

@@ -26,7 +26,8 @@ pub fn rights(cx: &Context, state: &State, user: &User, values: &InForce<'_>) ->
 }
 
 fn memberships(cx: &Context, state: &State, user: &User) -> Markup {
-    let is_visible = |name| flotilla_api::service::visibility::sees_record(&cx.caller, state, RecordKind::Group, name);
+    let is_visible =
+        |name| flotilla_api::service::callers::visibility::sees_record(&cx.caller, state, RecordKind::Group, name);
     html! { ul.list { @for one in &user.groups { li {
         @match state.record::<GroupSpec>(&one.group).filter(|_| is_visible(&one.group)) {
             Some(group) => div {

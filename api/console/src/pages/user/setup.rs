@@ -6,7 +6,7 @@ use flotilla_api::ApiError;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::date;
 use flotilla_api::service::AppliedChange;
-use flotilla_api::service::setups::SetupDemand;
+use flotilla_api::service::records::setups::SetupDemand;
 use flotilla_model::{State, User, WallTime};
 use maud::{Markup, html};
 

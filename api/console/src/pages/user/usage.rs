@@ -1,7 +1,7 @@
 //! What a user takes up now: space, files, sessions and bandwidth.
 
 use flotilla_api::human::size;
-use flotilla_api::service::monitor::{LiveSession, MeteredTransfer};
+use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{State, User};
 use maud::{Markup, html};

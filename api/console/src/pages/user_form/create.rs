@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_api::service::presets::{PRESETS, Preset};
+use flotilla_api::service::records::presets::{PRESETS, Preset};
 use flotilla_api::{ApiError, Verb, WithSecret};
 use flotilla_auth::name;
 use flotilla_model::{UserSpec, Username};

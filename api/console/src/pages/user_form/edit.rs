@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_api::ApiError;
-use flotilla_api::service::preview::inherited_rows;
+use flotilla_api::service::records::preview::inherited_rows;
 use flotilla_auth::name;
 use flotilla_model::User;
 use maud::{Markup, html};
@@ -62,7 +62,7 @@ pub async fn submit(cx: Arc<Context>) -> Outcome {
 pub async fn make_folders(cx: Arc<Context>) -> Outcome {
     let name = cx.form.get("name");
     cx.service.make_folders(&cx.caller, name).await?;
-    let notice = match flotilla_api::service::request_context::warnings().first() {
+    let notice = match flotilla_api::service::request::request_context::warnings().first() {
         Some(warning) => Notice::warning(ui::warning(warning)),
         None => Notice::good(format!("All folders of {name} exist.")),
     };

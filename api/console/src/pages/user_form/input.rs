@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_api::ApiError;
 use flotilla_api::human::date;
-use flotilla_api::service::checks::PasswordKind;
-use flotilla_api::service::input::UserInput;
+use flotilla_api::service::records::input::UserInput;
+use flotilla_api::service::request::checks::PasswordKind;
 use flotilla_model::{Filters, UserSpec};
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_api::service::preview::Preview;
+use flotilla_api::service::records::preview::Preview;
 
 use super::input::words;
 use super::settings::{Settings, is_folder};

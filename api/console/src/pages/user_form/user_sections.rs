@@ -1,7 +1,7 @@
 //! Renders the form for a new or an existing user.
 
 use flotilla_api::Verb;
-use flotilla_api::service::presets::PRESETS;
+use flotilla_api::service::records::presets::PRESETS;
 use maud::{Markup, html};
 
 use super::view::SettingsForm;

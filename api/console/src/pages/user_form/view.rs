@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_api::ApiError;
 use flotilla_api::human::settings::Row;
-use flotilla_api::service::records::RecordPolicy;
+use flotilla_api::service::records::generic::RecordPolicy;
 use flotilla_model::{FolderSpec, GroupSpec, Name, RecordKind, RoleSpec};
 use maud::{Markup, html};
 use parking_lot::Mutex;

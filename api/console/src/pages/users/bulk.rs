@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::service::AppliedChange;
-use flotilla_api::service::user_search::UserSummary;
+use flotilla_api::service::records::user_search::UserSummary;
 use flotilla_api::{ApiError, Code, Verb};
 use flotilla_model::{LogIndex, Status, UserPatch, Username};
 use futures::future::join_all;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use flotilla_api::human::date;
-use flotilla_api::service::user_search::{UserQuery, UserSummary};
-use flotilla_api::service::users::MAX_PAGE;
+use flotilla_api::service::records::user_search::{UserQuery, UserSummary};
+use flotilla_api::service::records::users::MAX_PAGE;
 use flotilla_api::{ApiError, Code};
 use flotilla_archive::text::csv_rows;
 use flotilla_model::Name;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use flotilla_api::ApiError;
-use flotilla_api::service::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, quote, with_term};
+use flotilla_api::service::records::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, quote, with_term};
 use maud::{Markup, html};
 
 use crate::context::Context;

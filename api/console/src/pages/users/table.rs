@@ -1,6 +1,6 @@
 //! The table of users, for the list and for the top bar's search.
 
-use flotilla_api::service::user_search::{FoundUsers, SortKey, UserOrder, UserQuery, UserState, UserSummary};
+use flotilla_api::service::records::user_search::{FoundUsers, SortKey, UserOrder, UserQuery, UserState, UserSummary};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::Name;
 use maud::{Markup, html};

@@ -1,0 +1,10 @@
+//! The cluster itself: its members, keys, storages, backups and monitoring.
+
+pub mod backups;
+pub mod cluster;
+pub(super) mod host_keys;
+pub mod membership;
+pub mod monitor;
+mod storages;
+pub mod summary;
+pub mod vault;
