@@ -1,6 +1,8 @@
 //! Checks that crates depend only on lower layers, that modules start with a doc comment, and that the code has no
 //! markers of unfinished work.
 
+mod api_layers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
