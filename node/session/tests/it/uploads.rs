@@ -421,7 +421,11 @@ async fn what_a_session_makes_belongs_to_its_users_uid_and_gid() {
     session.make_dir(b"/folder", SetStat::default()).await.unwrap();
     put(session, "/folder/file", b"x").await.unwrap();
     let own = std::fs::metadata(house.path("")).unwrap();
-    let expected = if rustix::process::geteuid().is_root() { (4242, 4343) } else { (own.uid(), own.gid()) };
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        println!("skipped: files are given away by root only");
+    }
+    let expected = if is_root { (4242, 4343) } else { (own.uid(), own.gid()) };
     for name in ["demo", "demo/folder", "demo/folder/file"] {
         let made = std::fs::metadata(house.path(name)).unwrap();
         assert_eq!((made.uid(), made.gid()), expected, "{name}");

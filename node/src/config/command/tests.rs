@@ -92,6 +92,7 @@ fn a_storage_is_looked_at_as_the_services_user_and_not_for_a_reload() {
     if is_root {
         chown_all(&machine.at("data"), SERVICE);
     } else {
+        println!("skipped: only root can check as the service's user");
         mode(&files, 0o555);
     }
     let own = if is_root { SERVICE } else { rustix::process::geteuid().as_raw() };

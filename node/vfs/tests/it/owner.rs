@@ -19,6 +19,9 @@ async fn what_is_made_belongs_to_the_roots_owner() {
     root.make_dir(b"folder", 0o755, Durability::None, &free()).await.unwrap();
     root.symlink(b"link", b"upload", Durability::None, &free()).await.unwrap();
     let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        lacks("files are given away by root only");
+    }
     let own = std::fs::metadata(fixture.folder.path()).unwrap();
     let expected = if is_root { (4242, 4343) } else { (own.uid(), own.gid()) };
     for name in ["", "upload", "lock", "folder", "link"] {
@@ -39,7 +42,11 @@ async fn a_replaced_file_keeps_its_owner_and_an_absent_part_is_left_alone() {
     let (old, fresh) =
         (std::fs::metadata(fixture.inside("old")).unwrap(), std::fs::metadata(fixture.inside("fresh")).unwrap());
     assert_eq!((old.uid(), old.gid()), (before.uid(), before.gid()));
-    let gid = if rustix::process::geteuid().is_root() { 4343 } else { before.gid() };
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        lacks("files are given away by root only");
+    }
+    let gid = if is_root { 4343 } else { before.gid() };
     assert_eq!((fresh.uid(), fresh.gid()), (before.uid(), gid));
 }
 
