@@ -2,9 +2,14 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify lint-scripts licences fix book audit dist test test-slow shake test-needs test-programs suite-programs bench-programs deploy-check test-deploy test-containers test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build book dist audit licences lint-scripts verify check fix test-needs test test-skipped test-slow
+.PHONY: test-models test-clusters test-storage shake deploy-check test-deploy test-containers test-programs
+.PHONY: suite-programs bench-programs gate-programs gate-needs gate-pytest test-gate test-boot lint-console
+.PHONY: test-console screenshot test-stores lint-java test-ftp test-uploads test-accounts test-clients test-shares
+.PHONY: bench-stores ssh-audit suites join-million import-million bench jepsen jepsen-smoke test-long soak mutants sim
+.PHONY: sim-program sim-gate sim-replay sim-mutants
 
-MAIN_TARGETS = dev test verify fix book audit dist
+MAIN_TARGETS = dev test verify check fix book audit dist
 help:            ## this text
 	@{ for target in $(MAIN_TARGETS); do grep "^$$target:.*##" $(MAKEFILE_LIST); done; echo; \
 	  grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | grep -v $(MAIN_TARGETS:%=-e ^%:); } | sed -E 's/: *.*## /\t/' | expand -t 18
@@ -48,12 +53,15 @@ verify: lint-scripts licences ## check formatting, lints, types and licences; ch
 	$(CARGO) clippy --workspace --all-targets --locked --quiet -- -D warnings
 	$(CARGO) clippy --workspace --features flotilla-raft/simulation --test sim --locked --quiet -- -D warnings
 
+check:           ## the gate on the committed tree; skips the suites that have passed with the same inputs (root on Debian)
+	.ci/run --committed
+
 fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
 test-needs:      ## install the other suites' tools and servers, through sudo if needed: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, Net::SFTP, phpseclib, wget, unzip, nginx, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, ShellCheck, Checkstyle, nftables, faketime, memcached, OpenLDAP, PostgreSQL, MariaDB, python3-venv, cargo-nextest
-	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl php:php-cli /usr/share/php/phpseclib3/autoload.php:php-phpseclib3 haproxy:haproxy /usr/sbin/nginx:nginx-light wget:wget unzip:unzip faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace shellcheck:shellcheck checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
+	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs fusermount3:fuse3 psftp:putty-tools curl:curl php:php-cli /usr/share/php/phpseclib3/autoload.php:php-phpseclib3 haproxy:haproxy /usr/sbin/nginx:nginx-light wget:wget unzip:unzip faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace shellcheck:shellcheck checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -e $$tool ] || need+=($${pair##*:}); done; \
 	ruby -rnet/sftp -red25519 -rbcrypt_pbkdf -e '' 2>/dev/null || need+=(ruby-net-sftp ruby-ed25519 ruby-bcrypt-pbkdf); \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
@@ -93,13 +101,26 @@ test:            ## every crate's quick tests, and the main job with real client
 	  echo 'The summary counts the tests of `make test-slow` as skipped. TESTING.md lists the other suites.'; \
 	  .ci/flaky; .ci/skipped $(TEST_REPORT) && exit $$passed
 
+test-skipped:    ## the tests that the last `make test` has skipped; run it as root, because no skip is allowed
+	@tests=$$(.ci/skipped --filterset $(TEST_REPORT)) && \
+	  $(NEXTEST) --cargo-profile $(TEST_PROFILE) --profile quick --status-level pass --no-tests pass --filterset "$$tests"
+	@FLOTILLA_NO_SKIPS=1 .ci/skipped $(TEST_REPORT)
+
 # The model checks are CPU-bound, so they run at low priority while the other tests wait.
 test-slow: test-needs test-programs ## the other Rust tests: the models, the storage on simulated shares, and clusters with kills, partitions and databases
-	@nice -n 19 $(NEXTEST) --profile models --show-progress none --filterset '($(SLOW)) & not ($(LARGE_MODELS))' & \
-	  $(NEXTEST) --profile others --filterset '($(SLOW)) & not $(LONG_TESTS)'; others=$$?; \
-	  $(NEXTEST) --profile shares || others=1; \
+	@nice -n 19 $(MAKE) --silent test-models & \
+	  $(MAKE) --silent --keep-going test-clusters test-storage; others=$$?; \
 	  $(NEXTEST) --profile without-root || others=1; \
 	  wait $$!; models=$$?; .ci/flaky; [ $$models = 0 ] && exit $$others
+
+test-models:
+	@$(NEXTEST) --profile models --show-progress none --filterset '($(SLOW)) & not ($(LARGE_MODELS))'
+
+test-clusters:
+	@$(NEXTEST) --profile others --filterset '($(SLOW)) & not $(LONG_TESTS)' $(ARGS)
+
+test-storage:
+	@$(NEXTEST) --profile shares
 
 TESTS ?= kind(test) & package(/^flotilla-(jepsen|raft|ssh|api|session)$$/)
 ROUNDS ?= 1
@@ -123,18 +144,35 @@ test-programs:
 suite-programs:
 	$(CARGO) build --workspace --locked --profile test --examples --bins
 
-# The gate lints what it compiles, so it compiles these too.
 bench-programs:
 	$(CARGO) test --workspace --locked --no-run --bench '*'
+
+# The gate lints what it compiles, so it compiles the benchmarks and the simulation too.
+gate-programs:
+	$(CARGO) build --workspace --locked --profile test --bins --examples --tests --bench '*' --timings
+	$(SIM_TEST) --no-run
+
+# The gate's suites run side by side, so they must find their tools installed.
+gate-needs:
+	jepsen/pytest.sh install $(TARGET)/tmp
+	deploy/boot.sh install
+
+gate-pytest:
+	jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp -m 'not long' --numprocesses 2 --dist loadfile $(ARGS)
+
+test-gate:       ## the gate's own scripts, and the inputs that .ci/suites lists (root)
+	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; venv pytest; "$$TOOLS/pytest/bin/pytest" --quiet -p no:cacheprovider --timeout 120 .ci/gate
 
 test-boot: test-programs ## the package under systemd on three small machines, whose storage and power are cut (root on Debian; some 90 s)
 	deploy/boot.sh install
 	.ci/twice boot deploy/boot.sh $(TARGET)/debug/flotilla
 
 BROWSER_TESTS = api/console/browser
-test-console: test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; some 5 minutes)
+lint-console:
 	$(BROWSER_TESTS)/install.sh
 	npm --prefix $(BROWSER_TESTS) run --silent verify
+
+test-console: lint-console test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; some 5 minutes)
 	@rm -rf target/test-reports/console
 	FLOTILLA=$(TARGET)/debug/flotilla .ci/twice console sh -c 'npm --prefix $(BROWSER_TESTS) test --silent >&2'
 
@@ -146,8 +184,10 @@ screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic,
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
 	jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
-test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib (a minute)
+lint-java:
 	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
+
+test-ftp: test-needs lint-java test-programs ## FTP and FTPS with curl, lftp and ftplib (a minute)
 	jepsen/pytest.sh ftp $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
 test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and kills, compared with OpenSSH and vsftpd (under two minutes)
@@ -242,7 +282,6 @@ mutants:         ## builds with planted bugs; each must be caught by its workloa
 
 # Uses the whole workspace's features, to reuse the dependencies that `make test-programs` built.
 SECONDS ?= 60
-SEED ?= 1
 SIM_TEST = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked --features flotilla-raft/simulation --test sim
 SIM = $(SIM_TEST) --features flotilla-raft/planted-bugs --
 

@@ -116,7 +116,7 @@ package() {
 
 [ "$mode" = kubernetes ] && { linters && helm_prebuilt && kubernetes_prebuilt || exit; procedures; exit $((failed || skipped)); }
 
-[ "$mode" = gate ] && { { linters && promtool_alone && helm_prebuilt; } >/dev/null 2>&1 || echo "linters could not be installed: see what is skipped"; }
+[ "$mode" = gate ] && { { linters && promtool_alone && helm_prebuilt; } >/dev/null 2>&1 || echo "SKIPPED: linters could not be installed: see what is skipped"; }
 
 with haproxy "haproxy: configuration" haproxy -c -q -f haproxy/haproxy.cfg
 with haproxy "haproxy: configuration with FTP and the portal" haproxy -c -q -f haproxy/haproxy.cfg -f haproxy/ftp.cfg -f haproxy/portal.cfg

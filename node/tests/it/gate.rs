@@ -78,3 +78,13 @@ fn a_skipped_check_is_listed_and_fails_only_the_gate() {
     assert_eq!(run("running 1 test\nskipped: it needs root", "1"), (false, true));
     assert_eq!(run("rows skipped: 2", "1"), (true, false));
 }
+
+#[test]
+fn the_skipped_checks_are_selected_for_a_run_as_root() {
+    let report = tempfile::NamedTempFile::new().unwrap();
+    let case = |name, output| format!("<testcase name=\"{name}\" classname=\"vfs::it\">\n<system-out>{output}\n");
+    std::fs::write(&report, case("a::b", "skipped: it needs root") + &case("a::c", "ok")).unwrap();
+
+    let ran = Command::new(root().join(".ci/skipped")).arg("--filterset").arg(report.path()).output().unwrap();
+    assert_eq!(String::from_utf8(ran.stdout).unwrap(), "(binary_id(=vfs::it) & test(=a::b)) | none()\n");
+}

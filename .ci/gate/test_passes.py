@@ -1,0 +1,149 @@
+"""Runs the gate's scripts on a small repository, whose two suites are shell commands."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from git import git
+
+HERE = Path(__file__).parent
+SUITES = """
+paths = { pages = ["*.md"] }
+code = { command = "echo ran code", minutes = 1, excludes = ["pages"] }
+manual = { command = "echo ran manual; . ~/behaviour", minutes = 2, excludes = ["pages"], reads = ["guide.md"] }
+"""
+RUN = f"""#!/bin/bash
+cd "$FLOTILLA_GATE/checkout"
+rm -rf target/gate-reports
+exec {sys.executable} -B {HERE}/run_suites.py "$@"
+"""
+BOTH = ["code", "manual"]
+
+
+class Repository:
+    def __init__(self, home):
+        self.home = home
+        self.folder = home / "source"
+        self.cache = home / ".cache/flotilla-ci"
+
+        git(home, "init", "--quiet", self.folder)
+        (self.folder / ".ci").mkdir()
+        (self.folder / ".ci/run").touch(0o755)
+        shutil.copy(HERE / "../flaky", self.folder / ".ci")
+        self.commit({".ci/run": RUN, ".ci/suites": SUITES, "main.rs": "", "guide.md": "", "other.md": ""})
+        self.let_manual("true")
+
+    def commit(self, files):
+        for name, text in files.items():
+            (self.folder / name).write_text(text)
+        git(self.folder, "add", "--all")
+        git(self.folder, "-c", "user.name=test", "-c", "user.email=", "commit", "--quiet", "-m", "Change")
+
+    def let_manual(self, commands):
+        """Changes what the suite `manual` does, without a change of its inputs."""
+        (self.home / "behaviour").write_text(commands)
+
+    def start(self, *words, **variables):
+        environment = {"HOME": str(self.home), "PATH": os.environ["PATH"]} | variables
+        line = [sys.executable, "-B", HERE / "start.py", *words]
+        return subprocess.Popen(line, cwd=self.folder, env=environment, stdout=subprocess.PIPE, text=True)
+
+    def gate(self, *words, status=0, **variables):
+        """Returns the suites that have run."""
+        process = self.start(*words, **variables)
+        self.output = process.communicate()[0]
+        assert process.returncode == status, self.output
+        return [line[4:] for line in self.output.splitlines() if line.startswith("ran ")]
+
+
+@pytest.fixture
+def repository(tmp_path):
+    return Repository(tmp_path)
+
+
+def test_a_change_voids_only_the_passes_that_depend_on_it(repository):
+    assert repository.gate() == BOTH
+
+    for name, due in [("other.md", []), ("guide.md", ["manual"]), ("main.rs", BOTH), ("new file ü", BOTH)]:
+        repository.commit({name: "changed"})
+        assert repository.gate() == due
+
+    repository.commit({".ci/suites": SUITES.replace("ran code", "ran code; true")})
+    assert repository.gate() == ["code"]
+
+
+def test_a_fresh_clone_keeps_the_passes_and_the_file_times(repository):
+    repository.gate()
+    file = repository.cache / "checkout/main.rs"
+    written = file.stat().st_mtime_ns
+
+    git(repository.home, "clone", "--quiet", "--depth=1", f"file://{repository.folder}", "clone")
+    repository.folder = repository.home / "clone"
+    assert repository.gate() == []
+
+    shutil.rmtree(repository.folder / ".git")
+    assert repository.gate() == []
+    assert file.stat().st_mtime_ns == written
+
+
+def test_uncommitted_changes_count_unless_they_are_left_out(repository):
+    repository.gate()
+    (repository.folder / "main.rs").write_text("changed")
+
+    assert repository.gate("--committed") == []
+    assert "WITHOUT the uncommitted changes" in repository.output
+    assert repository.gate() == BOTH
+
+
+def test_a_failure_voids_an_earlier_pass_and_marks_a_later_one(repository):
+    repository.gate()
+    repository.let_manual("false")
+    assert repository.gate("--all", status=1) == BOTH
+
+    repository.let_manual("true")
+    assert repository.gate() == ["manual"]
+    assert "second try: the whole suite" in repository.output
+
+
+def test_a_stored_pass_names_its_flaky_tests(repository):
+    repository.let_manual('echo timed out > "$FLOTILLA_TEST_REPORTS/a_test.flaky"')
+    repository.gate()
+    assert "timed out" in repository.output
+
+    assert repository.gate() == []
+    assert "second try: a_test" in repository.output
+
+
+@pytest.mark.parametrize(("commands", "status"), [("echo SKIPPED: no root", 0), ("echo mended > main.rs", 1)])
+def test_a_suite_that_proves_nothing_gets_no_pass(repository, commands, status):
+    repository.let_manual(commands)
+    repository.gate(status=status)
+    assert repository.gate(status=status) == ["manual"]
+
+
+def test_a_damaged_pass_does_not_count(repository):
+    repository.gate()
+    next(repository.cache.glob("passes/code-*")).write_text("")
+    assert repository.gate() == ["code"]
+
+
+def test_no_variable_can_weaken_a_suite(repository):
+    repository.let_manual('echo "ran with $ARGS$MAKEFLAGS$FLOTILLA_BIN$PIP_CERT"')
+    assert "with ca.pem" in repository.gate(ARGS="-k none", MAKEFLAGS="i", FLOTILLA_BIN="old", PIP_CERT="ca.pem")
+
+
+def test_a_run_excludes_a_second_one_and_can_stop_and_continue(repository):
+    os.mkfifo(repository.home / "pipe")
+    repository.let_manual("trap 'exit 0' INT; cat ~/pipe")
+
+    with repository.start() as first, open(repository.home / "pipe", "w"):
+        assert repository.gate(status=1) == []
+        first.terminate()
+        assert first.wait() == 130
+
+    repository.let_manual("true")
+    assert repository.gate() == ["manual"]
+    assert "FLAKY" not in repository.output
