@@ -6,13 +6,15 @@ import pytest
 from support import servers
 from support.cluster import Cluster, User
 
+LONG_TAHOE = pytest.param("tahoe", marks=pytest.mark.long)
+
 
 @pytest.fixture(scope="session")
 def swift_as_s3(swift):
     return servers.SwiftAsS3(swift)
 
 
-@pytest.fixture(params=["s3", pytest.param("swift_as_s3", marks=pytest.mark.long), "swift", "tahoe"])
+@pytest.fixture(params=["s3", pytest.param("swift_as_s3", marks=pytest.mark.long), "swift", LONG_TAHOE])
 def store(request):
     return request.getfixturevalue(request.param)
 
@@ -23,7 +25,7 @@ def vault(cluster):
     return cluster.vault
 
 
-@pytest.fixture(params=["vault", "s3", "swift", "tahoe"])
+@pytest.fixture(params=["vault", "s3", "swift", LONG_TAHOE])
 def anywhere(request):
     return request.getfixturevalue(request.param)
 

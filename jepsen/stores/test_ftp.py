@@ -14,7 +14,7 @@ from support.proxy import Request, answer
 
 PART = 5 * MIB
 LARGE = os.urandom(PART + 70_001)
-STORES = ["s3", "swift", "tahoe"]
+STORES = ["s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)]
 STORAGES = ["folder", "vault", *STORES]
 
 
@@ -105,7 +105,7 @@ def test_an_interrupted_upload_stores_nothing_and_its_retry_stores_all(user, tmp
     assert ftp.read("curl") == ftp.read("lftp") == new
 
 
-@pytest.mark.parametrize("user", ["vault", "s3", "tahoe"], indirect=True)
+@pytest.mark.parametrize("user", ["vault", "s3", pytest.param("tahoe", marks=pytest.mark.long)], indirect=True)
 def test_an_interrupted_append_changes_nothing_and_can_be_repeated(user):
     ftp = user.ftp()
     ftp.write("f", b"head")

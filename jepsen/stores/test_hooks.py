@@ -34,7 +34,7 @@ def on(action, act=lambda facts: True):
     return heard
 
 
-@pytest.mark.parametrize("name", ["files", "vault", "s3", "swift", "tahoe"])
+@pytest.mark.parametrize("name", ["files", "vault", "s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)])
 def test_a_refused_upload_is_never_seen_and_leaves_the_old_file(name, request, cluster, user_on):
     user = user_on(getattr(cluster, name, None) or request.getfixturevalue(name), quota_size=99 * MIB)
     sftp, other, seen = user.client(), user.client(), []
