@@ -14,6 +14,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import TextIO
 
 from git import git
 
@@ -69,7 +70,7 @@ def stop(gate: subprocess.Popen[bytes]) -> None:
         os.killpg(gate.pid, signal.SIGTERM)
 
 
-def supervise(command: list[str]) -> int:
+def supervise(command: list[str], lock: TextIO) -> int:
     """Runs the gate until it ends, a signal stops it, or its time is over. Returns the exit code."""
     received: list[int] = []
     for number in [signal.SIGINT, signal.SIGTERM, signal.SIGHUP]:
@@ -77,7 +78,10 @@ def supervise(command: list[str]) -> int:
         if not is_under_nohup:
             signal.signal(number, lambda number, _: received.append(number))
 
-    gate = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True)
+    # This shell holds the lock until the gate ends, even if this process is killed. No server inherits it.
+    lock_holder = ["sh", "-c", 'trap : INT; ("$@" </dev/null); exit', "gate"]
+    gate = subprocess.Popen([*lock_holder, *command], stdin=lock, start_new_session=True)
+
     deadline = time.monotonic() + MAX_SECONDS
     while gate.poll() is None and not received and time.monotonic() < deadline:
         with contextlib.suppress(subprocess.TimeoutExpired):
@@ -120,7 +124,7 @@ def main() -> int:
         description = update(checkout, Path.cwd(), arguments.committed)
         print(f"== checking {description}, in {checkout}", flush=True)
 
-        status = supervise([str(checkout / ".ci/run"), *(["--all"] if arguments.all else [])])
+        status = supervise([str(checkout / ".ci/run"), *(["--all"] if arguments.all else [])], lock)
         print(f"== this result is for {description}")
         return status
 

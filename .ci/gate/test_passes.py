@@ -147,3 +147,16 @@ def test_a_run_excludes_a_second_one_and_can_stop_and_continue(repository):
     repository.let_manual("true")
     assert repository.gate() == ["manual"]
     assert "FLAKY" not in repository.output
+
+
+def test_a_run_that_outlives_its_starter_still_excludes_a_second_one(repository):
+    os.mkfifo(repository.home / "pipe")
+    repository.let_manual("echo true >~/behaviour; cat ~/pipe")
+
+    with repository.start() as first:
+        with open(repository.home / "pipe", "w"):
+            first.kill()
+            first.wait()
+            assert repository.gate(status=1) == []
+
+        assert "== manual passed" in first.stdout.read()
