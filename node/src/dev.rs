@@ -361,8 +361,8 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
     }
     println!("password: {}/demo.password", dir.display());
     println!(
-        "admin:    FLOTILLA_ENDPOINT=http://127.0.0.1:{} {} --token-file {}/admin.token user list",
-        first.admin,
+        "admin:    FLOTILLA_ENDPOINT={} {} --token-file {}/admin.token user list",
+        admin_endpoints(arguments),
         binary.display(),
         dir.display()
     );
@@ -375,16 +375,19 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
 /// documentation's examples rely on these variables.
 fn write_shell_settings(arguments: &DevArgs, binary: &Path, dir: &Path) -> Result<()> {
     let programs = binary.parent().context("a program lies in a folder")?;
-    // With all addresses, admin commands go on working after a node is killed.
-    let endpoints = (1..=arguments.nodes).map(|node| format!("http://127.0.0.1:{}", arguments.ports(node).admin));
-
     let text = format!(
         "export PATH={}:\"$PATH\" FLOTILLA_ENDPOINT={} FLOTILLA_TOKEN=\"$(cat {})\"\n",
         quoted(programs),
-        Vec::from_iter(endpoints).join(","),
+        admin_endpoints(arguments),
         quoted(&dir.join("admin.token")),
     );
     Ok(std::fs::write(dir.join(SHELL_ENV_FILE), text)?)
+}
+
+/// Lists the addresses of all nodes, so that admin commands go on working after a node is killed.
+fn admin_endpoints(arguments: &DevArgs) -> String {
+    let endpoints = (1..=arguments.nodes).map(|node| format!("http://127.0.0.1:{}", arguments.ports(node).admin));
+    Vec::from_iter(endpoints).join(",")
 }
 
 /// Quotes a path as one shell word.
