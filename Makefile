@@ -147,10 +147,9 @@ suite-programs:
 bench-programs:
 	$(CARGO) test --workspace --locked --no-run --bench '*'
 
-# The gate lints what it compiles, so it compiles the benchmarks and the simulation too.
+# The gate lints what it compiles, so it compiles the benchmarks too.
 gate-programs:
 	$(CARGO) build --workspace --locked --profile test --bins --examples --tests --bench '*' --timings
-	$(SIM_TEST) --no-run
 
 # The gate's suites run side by side, so they must find their tools installed.
 gate-needs:

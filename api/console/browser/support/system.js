@@ -65,8 +65,8 @@ export async function until(what, check) {
   throw new Error(`timed out waiting until ${what}`, { cause });
 }
 
-/** The ports lie below the range that the kernel gives to outgoing connections. */
-let nextPort = randomInt(20_000, 32_000);
+/** The ports lie below those of the other suites' clusters, in a range where Chromium blocks none. */
+let nextPort = randomInt(6_700, 7_900);
 
 /** Makes a server listen on loopback, and returns its port. @param {import("node:net").Server} server */
 export async function listen(server) {
