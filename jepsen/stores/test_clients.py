@@ -30,7 +30,7 @@ def make_tree(folder, monkeypatch):
 @pytest.mark.parametrize("name, encrypted", [
     ("s3", False),
     pytest.param("swift_as_s3", False, marks=pytest.mark.long),
-    ("swift", False),
+    pytest.param("swift", False, marks=pytest.mark.long),
     pytest.param("tahoe", False, marks=pytest.mark.long),
     ("s3", True),
     ("vault", True),

@@ -14,7 +14,7 @@ from support.proxy import Request, answer
 
 PART = 5 * MIB
 LARGE = os.urandom(PART + 70_001)
-STORES = ["s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)]
+STORES = ["s3", pytest.param("swift", marks=pytest.mark.long), pytest.param("tahoe", marks=pytest.mark.long)]
 STORAGES = ["folder", "vault", *STORES]
 
 

@@ -12,13 +12,20 @@ from support.servers import ok
 
 DATA = os.urandom(6 * MIB)
 
+STORAGES = [
+    "vault",
+    "s3",
+    pytest.param("swift", marks=pytest.mark.long),
+    pytest.param("tahoe", marks=pytest.mark.long),
+]
+
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     yield from PortalCluster(tmp_path_factory.mktemp("portal")).serve()
 
 
-@pytest.mark.parametrize("name", ["vault", "s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)])
+@pytest.mark.parametrize("name", STORAGES)
 def test_files_and_links_work_and_a_broken_upload_starts_again(request, cluster, name):
     user = PortalUser(cluster, request.getfixturevalue(name), direct=True, quota_size=100 * MIB)
     client, plan = user.basic(node=1), {"upload-tag": "t", "upload-length": str(len(DATA))}
@@ -36,7 +43,7 @@ def test_files_and_links_work_and_a_broken_upload_starts_again(request, cluster,
     user.assert_holds({"a": len(DATA)})
 
 
-@pytest.mark.parametrize("name", ["vault", "s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)])
+@pytest.mark.parametrize("name", STORAGES)
 def test_an_archive_opens_and_a_link_ends_with_its_folder(request, cluster, name):
     user = PortalUser(cluster, request.getfixturevalue(name), direct=True)
     client, owner, guest = user.basic(), user.browser(), Client(cluster)
