@@ -132,6 +132,8 @@ with yamllint "yaml: style" yamllint -d '{extends: relaxed, rules: {line-length:
 with hadolint "docker: Dockerfile (linted only, no engine here)" hadolint --failure-threshold warning docker/Dockerfile
 if [ "$mode" != gate ] || command -v docker-compose >/dev/null; then
   with docker-compose "docker: compose file (read only, no engine here)" docker-compose -f docker/compose.yaml config -q
+else
+  echo "left out: the check of the Compose file, because the gate does not install docker-compose"
 fi
 # The Python checks need PyYAML, which comes with yamllint.
 if [ -n "$program" ]; then with yamllint "docker: the build's files, and when a node creates a cluster" python3 docker/check_files.py "$program"

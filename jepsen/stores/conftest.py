@@ -5,8 +5,7 @@ import contextlib
 import pytest
 from support import servers
 from support.cluster import Cluster, User
-
-LONG_TAHOE = pytest.param("tahoe", marks=pytest.mark.long)
+from support.marks import LONG_TAHOE
 
 
 @pytest.fixture(scope="session")

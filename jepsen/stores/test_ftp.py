@@ -10,11 +10,12 @@ import pytest
 from support.cluster import MIB
 from support.ftp_clients import read_all, reset
 from support.ftp_cluster import FtpUser
+from support.marks import LONG_SWIFT, LONG_TAHOE
 from support.proxy import Request, answer
 
 PART = 5 * MIB
 LARGE = os.urandom(PART + 70_001)
-STORES = ["s3", pytest.param("swift", marks=pytest.mark.long), pytest.param("tahoe", marks=pytest.mark.long)]
+STORES = ["s3", LONG_SWIFT, LONG_TAHOE]
 STORAGES = ["folder", "vault", *STORES]
 
 
@@ -105,7 +106,7 @@ def test_an_interrupted_upload_stores_nothing_and_its_retry_stores_all(user, tmp
     assert ftp.read("curl") == ftp.read("lftp") == new
 
 
-@pytest.mark.parametrize("user", ["vault", "s3", pytest.param("tahoe", marks=pytest.mark.long)], indirect=True)
+@pytest.mark.parametrize("user", ["vault", "s3", LONG_TAHOE], indirect=True)
 def test_an_interrupted_append_changes_nothing_and_can_be_repeated(user):
     ftp = user.ftp()
     ftp.write("f", b"head")

@@ -6,6 +6,7 @@ import zipfile
 
 import pytest
 from support.cluster import MIB
+from support.marks import LONG_SWIFT, LONG_TAHOE
 from support.portal_cluster import Client, PortalCluster, PortalUser, hidden_fields, sha256
 from support.processes import soon
 from support.servers import ok
@@ -15,8 +16,8 @@ DATA = os.urandom(6 * MIB)
 STORAGES = [
     "vault",
     "s3",
-    pytest.param("swift", marks=pytest.mark.long),
-    pytest.param("tahoe", marks=pytest.mark.long),
+    LONG_SWIFT,
+    LONG_TAHOE,
 ]
 
 
