@@ -243,7 +243,9 @@ impl Service {
         command.check_bounds().map_err(|refusal| ApiError { request_id: Some(request_id), ..refusal.into() })?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
         self.release_empty_homes(caller, &command).await;
-        self.try_new_request(id, &command).await.map_err(|error| ApiError { request_id: Some(request_id), ..error })?;
+        self.try_new_request(caller, id, &command)
+            .await
+            .map_err(|error| ApiError { request_id: Some(request_id), ..error })?;
         let mark = self.mark(request_id, id.is_some(), &command).await?;
         let asked_as = match mark {
             Some(mark) => CommandId::Marked { request: request_id, mark },

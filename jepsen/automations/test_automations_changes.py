@@ -231,9 +231,9 @@ def test_run_takes_no_part_of_a_file_that_is_uploaded_in_place(tmp_path):
 
     nodes = FtpCluster(tmp_path)
     nodes.receiver = Receiver()
-    settings = "[sftp]\nupload_mode = 0\nfile_events = false\n" + nodes.receiver.section()
+    settings = "[sftp]\nfile_events = false\n" + nodes.receiver.section()
     with contextlib.contextmanager(nodes.serve)(settings, nodes=1):
-        user = FtpUser(nodes, nodes.files)
+        user = FtpUser(nodes, nodes.files, filters={"upload_mode": "direct"})
         orders = Automation(user, "--move-to /done --call erp --after 0s")
         user.client().mkdir(".staging")
         begin(".staging/cut")
@@ -246,6 +246,9 @@ def test_run_takes_no_part_of_a_file_that_is_uploaded_in_place(tmp_path):
 
         nodes.restart(0)
         assert {call["outcome"] for call in orders.await_calls(1)} == {"unknown"}
+        assert left_out() == (0, 2)
+
+        nodes.cli("user", "update", user.name, "--upload-mode", "whole")
         assert left_out() == (0, 2)
 
 

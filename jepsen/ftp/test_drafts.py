@@ -38,7 +38,7 @@ def rights(folder):
 
 
 @pytest.mark.parametrize("storage", ["files", "vault"])
-def test_simultaneous_appends_that_succeed_are_all_in_the_file(cluster, aside, storage):
+def test_simultaneous_appends_are_all_in_the_file(cluster, aside, storage):
     user = FtpUser(cluster, getattr(cluster, storage))
     # The last node has a synchronous hook, so it edits nothing in place.
     clients = [user.client(number % 2) for number in range(6)]
@@ -47,16 +47,16 @@ def test_simultaneous_appends_that_succeed_are_all_in_the_file(cluster, aside, s
     def append(client, line):
         file = client.open("log", "a", 0)
         file.write(line + b"\n")
-        together.wait()
+        # With encryption, the other appends wait at their OPEN.
+        if storage == "files":
+            together.wait()
         client.finish(file)
         return line
 
     stored = []
     for turn in range(10):
         jobs = [aside(append, client, b"%d.%d" % (turn, number)) for number, client in enumerate(clients)]
-        done = [job.result() for job in jobs if not job.exception()]
-        assert len(done) == (len(clients) if storage == "files" else 1)
-        stored += done
+        stored += [job.result() for job in jobs]
 
     assert sorted(clients[0].read("log").split()) == sorted(stored)
     user.assert_exact()
@@ -118,7 +118,7 @@ def test_an_encrypted_append_that_was_overtaken_fails_at_its_next_write(cluster,
     if is_stored:
         user.client().write("f", b"old")
     file = user.client().open("f", "a", 0)
-    user.client().write("f", b"first", "a")
+    user.client().write("f", b"first")
 
     pytest.raises(OSError, file.write, b"late").match("changed by another")
     user.assert_exact()

@@ -403,7 +403,9 @@ def test_mode_1_keeps_nothing_and_clients_start_again(modes, source, each):
 
 
 def test_another_node_finishes_the_uploads_of_a_killed_node(modes, source, each):
-    users = [with_old(FtpUser(modes, modes.files), old) for old in ["none", "equal"]]
+    users = [
+        with_old(FtpUser(modes, modes.files, filters={"upload_mode": "resumable"}), old) for old in ["none", "equal"]
+    ]
     connections = {user: user.ftp(2).transfercmd("STOR f") for user in users}
     each(lambda user: send_until_kept(user, connections[user].sendall), users)
     modes.restart(2)

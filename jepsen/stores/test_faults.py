@@ -128,12 +128,12 @@ def test_a_read_never_mixes_two_contents(store, user_on):
         assert "changed by another" in str(error)
 
 
-def test_of_two_appends_at_once_the_later_one_fails(s3, user_on, aside):
+def test_of_two_edits_at_once_the_later_one_fails(s3, user_on, aside):
     user = with_file(user_on(s3))
     held = user.proxy.once(COMMIT, Hold())
-    later = aside(user.client(1).write, "f", b" and lost", "a")
+    later = aside(user.client(1).write, "f", b" and lost", "r+", at=3)
     held.wait()
-    user.clients[0].write("f", b"er", "a")
+    user.clients[0].write("f", b"er", "r+", at=3)
     held.release()
     assert "changed by another" in str(later.exception())
     user.assert_holds({"f": 5})

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from support.marks import LONG_TAHOE
 from support.cluster import MIB, PROGRAM, Cluster
 from support.processes import run, soon
 from support.proxy import Proxy, answer
@@ -34,7 +35,7 @@ def on(action, act=lambda facts: True):
     return heard
 
 
-@pytest.mark.parametrize("name", ["files", "vault", "s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)])
+@pytest.mark.parametrize("name", ["files", "vault", "s3", "swift", LONG_TAHOE])
 def test_a_refused_upload_is_never_seen_and_leaves_the_old_file(name, request, cluster, user_on):
     user = user_on(getattr(cluster, name, None) or request.getfixturevalue(name), quota_size=99 * MIB)
     sftp, other, seen = user.client(), user.client(), []
@@ -114,11 +115,10 @@ def test_a_hook_publishes_nothing_of_an_append_that_was_overtaken(cluster, user_
         user.client().write("f", b"old ")
     file = user.client().open("f", "a", 0)
     file.write(b"late")
-    user.client().write("f", b"first", "a")
+    user.client().write("f", b"first")
 
     pytest.raises(OSError, file.sftp.finish, file)
-    content = b"old first" if is_stored else b"first"
-    assert contents(user) == {"f": content, "f.copy": content}
+    assert contents(user) == {"f": b"first", "f.copy": b"first"}
 
 
 def test_the_event_describes_the_file_that_a_hook_has_rewritten(cluster, user_on):
@@ -159,7 +159,7 @@ def test_a_hooks_encrypted_file_does_not_undo_another_upload(cluster, user_on):
     user.client().write("f", b"old ")
     file = user.client().open("f", "a", 0)
     file.write(b"late")
-    user.client().write("f", b"first", "a")
+    user.client().write("f", b"first", "r+", at=4)
 
     pytest.raises(OSError, file.sftp.finish, file)
     assert user.client().read("f") == b"old first"

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import PurePath
 
 from reference import Reference, read_tree
-from steps import Answer, Case, Event, Step, Tree, is_ftp, user_of
+from steps import Answer, Case, Event, Step, Tree, is_ftp, size_of, user_of
 from upload import Upload
 
 QUESTIONS = ["read", "fstat", "stat", "lstat", "list", "get"]
@@ -37,6 +37,8 @@ class Mirror:
         # Each user and name with a cut upload that the cluster is known to remember.
         self.noted: set[tuple[str, str]] = set()
         self.has_crashed = False
+        # The sum of all growth of the stored files. Removed bytes may count until a scan.
+        self.added_bytes = 0
         reference.reset()
 
     def may(self) -> bool:
@@ -94,12 +96,15 @@ class Mirror:
         changed = self.note_changes(event, name)
         self.note_sizes(event, name, answer, changed)
         self.end_notes(event, name)
+        rival = self.uploads.get(step.handle)
         for upload in self.uploads.values():
             if isinstance(content := self.stored.get(upload.name), bytes):
                 upload.versions.add(content)
             if upload.name in changed and upload is not self.uploads.get(step.handle, actor):
                 upload.is_overtaken = True
                 upload.is_replaced |= not is_edit
+                upload.is_overtaken_since_write = True
+                upload.has_other_rival |= not (rival and rival.is_append and rival.opening.name == upload.name)
         return answer
 
     def download(self, event: Event) -> Answer:
@@ -121,6 +126,7 @@ class Mirror:
 
         step = event.step
         before, self.stored = self.stored, read_tree(self.reference.root)
+        self.added_bytes += sum(max(size_of(file) - size_of(before.get(path)), 0) for path, file in self.stored.items())
         changed = {path for path in before | self.stored if before.get(path) != self.stored.get(path)}
         if event.answer.ok and step.verb in ["close", "fsync", "remove", "truncate", *RENAMES]:
             changed |= {name, step.target}
@@ -208,7 +214,7 @@ class Mirror:
                 # An append has no offset, so only a client that knows of the loss can make up for it.
                 if not upload.has("append") or size in [len(one.content), self.sizes.get((upload.session, one.name))]:
                     options.append((one, one.content[:size]))
-            if one.replaces and one.state == "cut" and (one.is_whole or one.continues):
+            if one.replaces and one.counts_as_cut and (one.is_whole or one.continues):
                 options.append((one, b""))
 
         upload.was_guarded = any(one.guards_name for one in earlier)
@@ -333,6 +339,7 @@ class Mirror:
         draft, covered = self.own_draft(step.session, name), self.own_draft(step.session, step.target)
 
         if step.verb in QUESTIONS:
+            draft = self.own_draft(step.session, step.name) or draft
             if draft and draft.is_overtaken:
                 return event.answer
             return self.trial(draft, step) if draft else self.reference.send(step)
@@ -404,6 +411,7 @@ class Mirror:
                 upload.name = target
         for upload in self.below(name):
             upload.is_overtaken = upload.is_replaced = True
+            upload.is_overtaken_since_write = upload.has_other_rival = True
             if not upload.held or not self.may():
                 upload.name = target + upload.name.removeprefix(name)
 

@@ -35,6 +35,10 @@ def user_of(session: str) -> str:
     return "other" if session == "C" else "owner"
 
 
+def size_of(entry: object) -> int:
+    return len(entry) if isinstance(entry, bytes) else 0
+
+
 @dataclass(frozen=True)
 class Step:
     session: str

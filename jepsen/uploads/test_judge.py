@@ -57,3 +57,24 @@ def test_only_the_wrong_outcome_is_a_violation(verdict, name):
 
     assert verdict(case, events_of([*earlier, (last, right)])) is None
     assert verdict(case, events_of([*earlier, (last, wrong)])) is not None
+
+
+@pytest.mark.parametrize(
+    "quota_bytes, last, is_right", [(8, "B write h1 3 9", True), (40, "B write h1 3 1", False), (8, "C get a", False)]
+)
+def test_the_quota_excuses_only_bytes_that_may_not_fit(verdict, quota_bytes, last, is_right):
+    events = events_of([*REPLACEMENT, (last, Answer(False, reason="quota exceeded"))])
+
+    assert (verdict(Case("folder", quota_bytes, ()), events) is None) == is_right
+
+
+def test_a_refused_close_is_excused_only_if_no_earlier_request_could_fail(verdict):
+    append = ["A open h1 a write,creat,append", "A write h1 0 1"]
+    put = ["B open h2 a write,creat,trunc", "B write h2 0 1", ("B close h2", {"a": b"B"})]
+
+    def is_excused(*lines):
+        return verdict(Case("vault", 0, ()), events_of([*lines, ("A close h1", REFUSED)])) is None
+
+    assert is_excused(*append, *put)
+    assert not is_excused(*append, *put, "A write h1 1 1")
+    assert not is_excused(*APPENDS, ("B close h2", {"a": b"B"}))

@@ -41,6 +41,11 @@ class Upload:
     is_overtaken: bool = False
     # Whether more than an edit in place has done so.
     is_replaced: bool = False
+    # Whether more than an append has done so, and whether anything has since the last write.
+    has_other_rival: bool = False
+    is_overtaken_since_write: bool = False
+    # The most that the writes and sizes can have added.
+    requested_bytes: int = 0
     # All that was stored at the name since the OPEN.
     versions: set[bytes] = field(default_factory=set)
     # Whether a whole file has got the name since the cut, so that the reference has none of the bytes.
@@ -102,6 +107,19 @@ class Upload:
         return self.opened_early and not self.is_whole
 
     @property
+    def counts_as_cut(self) -> bool:
+        """An FTP client stalls while another session waits for an answer. An SFTP client answers keepalives."""
+        return self.state == "cut" or (self.state == "open" and self.replaces and is_ftp(self.session))
+
+    @property
+    def is_append(self) -> bool:
+        return self.has("append") and not self.has("trunc") and not self.has("excl")
+
+    @property
+    def holds_turn(self) -> bool:
+        return self.is_append and self.opening.handle in self.handles
+
+    @property
     def is_resumable(self) -> bool:
         is_draft = self.has("trunc") or bool(self.continues or self.kept_sizes)
         return self.state == "cut" and is_draft and not self.is_overtaken
@@ -127,7 +145,9 @@ class Upload:
         return self.replaces or bool(self.continues or self.kept_sizes) or (meets_file and not only_appends)
 
     def record(self, step: Step) -> None:
+        self.requested_bytes = max(self.requested_bytes, step.offset) + step.size
         if step.verb == "write":
+            self.is_overtaken_since_write = False
             if self.start is None:
                 self.start = self.end = step.offset
             self.is_sequential &= step.offset == self.end

@@ -1,7 +1,7 @@
 """The answers that may differ from the reference's. No waiver covers stored bytes or the content of a download."""
 
-from mirror import RENAMES, Mirror
-from steps import Event, Step, is_ftp
+from mirror import QUESTIONS, RENAMES, Mirror
+from steps import Event, Step, is_ftp, size_of
 from upload import Upload
 
 
@@ -10,11 +10,32 @@ def waiver_for(event: Event, mirror: Mirror) -> str | None:
     step, answer = event.step, event.answer
     if answer.ok:
         return other_size(event, mirror)
-    if mirror.case.quota_bytes and "quota" in answer.reason.lower():
+    if "quota" in answer.reason.lower() and may_exceed_quota(step, mirror):
         return "the quota is full"
     if step.handle in mirror.uploads:
         return refused_on_handle(step, mirror.uploads[step.handle], mirror)
     return refused_on_path(step, mirror)
+
+
+def may_exceed_quota(step: Step, mirror: Mirror) -> bool:
+    """Whether the request can store bytes, and these may not fit beside all that a node can still count."""
+    stores_nothing = step.verb in [*QUESTIONS, "remove", "mkdir", "rmdir"] or step.flags == "read"
+    if not mirror.case.quota_bytes or stores_nothing or step.handle in mirror.downloads:
+        return False
+    # A dead node's grant counts until a scan.
+    if mirror.has_crashed:
+        return True
+
+    needed = step.offset + step.size
+    if step.verb == "link" or (mirror.case.has_versions and not step.handle in mirror.uploads):
+        name = mirror.name_of(step)
+        needed += sum(size_of(file) for path, file in mirror.stored.items() if f"{path}/".startswith(f"{name}/"))
+
+    for upload in set(mirror.uploads.values()):
+        if upload.state != "closed":
+            needed += upload.requested_bytes + len(upload.beginning)
+            needed += size_of(upload.old_content) if mirror.case.has_versions else 0
+    return mirror.added_bytes + needed > mirror.case.quota_bytes
 
 
 def other_size(event: Event, mirror: Mirror) -> str | None:
@@ -32,7 +53,7 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
     name = mirror.name_of(step)
     draft, earlier = mirror.own_draft(step.session, name), mirror.unfinished(step.session, name)
     is_download = step.verb == "get" or step.flags == "read"
-    is_cut = any(one.state == "cut" for one in earlier) or (step.session, name) in mirror.promised
+    is_cut = any(one.counts_as_cut for one in earlier) or (step.session, name) in mirror.promised
 
     if step.verb == "stat" and is_ftp(step.session) and earlier:
         return "SIZE fails at an unfinished replacement"
@@ -57,6 +78,12 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
 
     if "write" not in step.flags or "trunc" in step.flags:
         return None
+    if (
+        "append" in step.flags
+        and mirror.case.has_versions
+        and any(one.holds_turn for one in mirror.uploads.values() if name in [one.name, one.opening.name])
+    ):
+        return "with versions, an append fails at OPEN if an earlier one stays open"
     lengths = [size for one in earlier for size in one.kept_sizes] or [len(mirror.stored.get(name, ""))]
     if step.offset and step.offset not in lengths:
         return "REST needs the exact length"
@@ -87,10 +114,24 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
     only_appends = upload.has("append") and not any(one.verb == "ftruncate" for one in upload.held)
     can_merge = upload.is_whole or (is_new and only_appends and mirror.is_stored(upload.name))
     if upload.held and upload.is_overtaken and (has_versions or not can_merge):
-        return "a draft without TRUNC fails if the name has changed"
+        is_too_late = step.verb == "close" and needed_earlier_refusal(upload, mirror)
+        return None if is_too_late else "a draft without TRUNC fails if the name has changed"
     if step.verb == "close" and is_new and upload.start and not upload.has("append"):
         return "a new file cannot begin with a gap"
     return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
+
+
+def needed_earlier_refusal(upload: Upload, mirror: Mirror) -> bool:
+    """Whether the upload may be curl's or paramiko's, which ignore CLOSE, and the node could have refused before."""
+    has_their_flags = upload.has("append") or not upload.has("creat")
+    writes = [one for one in upload.held if one.verb == "write"]
+    if is_ftp(upload.session) or not has_their_flags or upload.has("excl") or not writes or upload.held[1:] != writes:
+        return False
+    if upload.has("append") and not upload.has_other_rival:
+        return True
+
+    # Each look at the name costs a store a request, so only the first WRITE makes one.
+    return not upload.is_overtaken_since_write and (mirror.case.storage != "s3" or len(writes) == 1)
 
 
 def is_owed(step: Step, mirror: Mirror) -> bool:

@@ -326,6 +326,13 @@ impl Cluster for Handle {
         }
     }
 
+    async fn has_stalled(&self, session: SessionId) -> bool {
+        const DEADLINE: Duration = Duration::from_secs(8);
+
+        let answer = self.send_manage(session.node, ManageRequest::HasStalled(session), DEADLINE).await;
+        matches!(answer, Ok(ManageResponse::HasStalled(true)))
+    }
+
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {
         if node != self.shared.node {
             return self.peers.probe(node, sessions, PROBE_TIMEOUT).await.ok().flatten();

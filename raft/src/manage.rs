@@ -57,6 +57,10 @@ impl Manager {
                 ManageResponse::LastRequests(rows.into_iter().take(MAX_LAST_REQUESTS).collect())
             }
             ManageRequest::Report { asked_at } => ManageResponse::Report(self.report(asked_at).await),
+            ManageRequest::HasStalled(session) => match self.shared.callbacks() {
+                Some(callbacks) => ManageResponse::HasStalled(callbacks.has_stalled(session).await),
+                None => ManageResponse::Refused("this node is starting".to_owned()),
+            },
             ManageRequest::Door(question) => {
                 match self.shared.callbacks().and_then(|callbacks| callbacks.query_logins(question)) {
                     Some(answer) => ManageResponse::Door(answer),

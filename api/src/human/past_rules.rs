@@ -27,6 +27,7 @@ pub fn rule(rule: &Rule, json: &str) -> Result<Rule> {
         Rule::FtpDataAddresses(_) => Rule::FtpDataAddresses(from_str(json)?),
         Rule::Portal(_) => Rule::Portal(from_str(json)?),
         Rule::WebClient(_) => Rule::WebClient(from_str(json)?),
+        Rule::UploadMode(_) => Rule::UploadMode(from_str(json)?),
     })
 }
 

@@ -10,7 +10,7 @@ use super::{permissions, protocols, size};
 pub const MEMBERSHIPS: [&str; 3] = ["Primary", "Secondary", "No effect"];
 
 /// The name and the label of each field.
-pub const LABELS: [(&str, &str); 48] = [
+pub const LABELS: [(&str, &str); 49] = [
     ("public_keys", "Public keys"),
     ("password", "Password"),
     ("permissions", "Permissions"),
@@ -53,6 +53,7 @@ pub const LABELS: [(&str, &str); 48] = [
     ("ftp_security", "TLS for FTP"),
     ("checked_by", "Checked by"),
     ("external_auth_cache_time", "Directory cache (s)"),
+    ("upload_mode", "Upload mode"),
     ("ftp_upload_end", "End of an FTP upload"),
     ("ftp_ascii", "FTP ASCII mode"),
     ("ftp_data_addresses", "FTP data also from"),
@@ -165,9 +166,11 @@ impl Rows {
             | Rule::FtpDataAddresses(items)
             | Rule::Portal(items)
             | Rule::WebClient(items) => self.list(field, items),
-            Rule::StartDirectory(text) | Rule::CheckedBy(text) | Rule::FtpUploadEnd(text) | Rule::FtpAscii(text) => {
-                self.text(field, text)
-            }
+            Rule::StartDirectory(text)
+            | Rule::CheckedBy(text)
+            | Rule::FtpUploadEnd(text)
+            | Rule::FtpAscii(text)
+            | Rule::UploadMode(text) => self.text(field, text),
             Rule::TotalUploadBandwidth(rate) | Rule::TotalDownloadBandwidth(rate) => self.number(field, *rate),
             Rule::ExternalAuthCacheSeconds(seconds) => self.number(field, (*seconds).into()),
             Rule::AllowCertificates(_) => self.text(field, "accepted"),

@@ -25,6 +25,7 @@ pub mod setups;
 mod tenants;
 pub(crate) mod unsupported;
 mod unused_passwords;
+mod upload_modes;
 mod user_names;
 pub mod user_search;
 pub(super) mod user_walks;

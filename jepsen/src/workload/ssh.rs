@@ -226,7 +226,7 @@ pub async fn change(sftp: &Sftp, path: &str, change: Change, limit: Duration) ->
 /// The refusal of a download at a name that has an interrupted upload and no stored file.
 pub const ONLY_A_PART: &str = "this is an interrupted upload";
 /// The refusal of a download of a stored file, while an upload over it can be resumed.
-pub const BEING_REPLACED: &str = "an interrupted upload is replacing this file";
+pub const BEING_REPLACED: &str = "an upload over this file was interrupted";
 
 /// Reads a whole file. Returns `None` if it does not exist.
 pub async fn read(sftp: &Sftp, path: &str, limit: Duration) -> Result<Option<Vec<u8>>, String> {

@@ -53,6 +53,10 @@ impl EventText {
                 Detail::Reason(reason) => text.add("reason", reason),
                 Detail::Refused => text.kind = text.kind.replace("_failed", "_refused"),
                 Detail::ReachedEnd(has_reached) => text.add("reached_end", has_reached),
+                Detail::ResumedAt { offset, part_age_seconds } => {
+                    text.add("resumed_at", offset);
+                    text.add("part_age_seconds", part_age_seconds);
+                }
             }
         }
         debug_assert!(

@@ -54,6 +54,10 @@ pub(super) struct RuleFields {
     /// Allows logins with a certificate of a trusted SSH authority.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     allow_certificates: Option<bool>,
+    /// How uploads are stored: whole, resumable or direct. Choose whole for scheduled jobs. With direct, readers can
+    /// take half files. "" leaves it to the groups and the node.
+    #[arg(long, value_name = "MODE")]
+    upload_mode: Option<String>,
     /// Refuses FTP without TLS.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     require_ftp_tls: Option<bool>,
@@ -107,6 +111,7 @@ impl RuleFields {
         set.field("rules.two_factor_protocols", protocols, &mut rules.two_factor_protocols);
         set.field("rules.allow_certificates", self.allow_certificates, &mut rules.allow_certificates);
         set.field("rules.ftp_security", self.require_ftp_tls, &mut rules.require_ftp_tls);
+        set.field("rules.upload_mode", self.upload_mode, &mut rules.upload_mode);
         set.field("rules.ftp_upload_end", self.ftp_upload_end, &mut rules.ftp_upload_end);
         set.field("rules.ftp_ascii", self.ftp_ascii, &mut rules.ftp_ascii);
         set.field("rules.ftp_data_addresses", ranges, &mut rules.ftp_data_addresses);

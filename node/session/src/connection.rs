@@ -3,6 +3,7 @@
 
 pub mod gate;
 pub(crate) mod login_progress;
+mod stall;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -50,6 +51,9 @@ pub struct Connection {
     jobs: AtomicUsize,
     idle: Notify,
     probe: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    keepalive: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    /// The time of the last call of `keepalive`, in milliseconds after `started`.
+    keepalive_at: AtomicU64,
     close_check: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     give_way: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     client: OnceLock<String>,
@@ -77,6 +81,8 @@ impl Connection {
             jobs: AtomicUsize::new(0),
             idle: Notify::new(),
             probe: OnceLock::new(),
+            keepalive: OnceLock::new(),
+            keepalive_at: AtomicU64::new(0),
             close_check: OnceLock::new(),
             give_way: OnceLock::new(),
             client: OnceLock::new(),

@@ -134,6 +134,10 @@ impl Core {
         self.services.storages.describe(root)
     }
 
+    pub fn upload_place(&self, storage: HomeStorage) -> crate::rules::UploadPlace {
+        self.services.config.upload_place(storage.has_versions)
+    }
+
     /// Returns whether a folder in a configured storage exists and is not empty.
     pub async fn has_files(&self, home: &flotilla_model::Root) -> flotilla_vfs::VfsResult<bool> {
         self.services.storages.usable(&home.storage).await?.storage.is_root_used(home.path()).await

@@ -7,6 +7,7 @@ pub mod patterns;
 pub mod rights;
 mod ruling;
 pub(crate) mod shared_retention;
+mod upload_mode;
 
 use std::time::UNIX_EPOCH;
 
@@ -15,6 +16,7 @@ use flotilla_model::WallTime;
 pub use self::access_time::{LocalTime, TimeZone};
 pub use self::operation::Operation;
 pub use self::ruling::{Ruling, Source};
+pub use self::upload_mode::{DirectObstacle, UploadPlace};
 
 pub fn wall_time() -> WallTime {
     WallTime(UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64))

@@ -126,6 +126,8 @@ pub struct HomeStorage {
     pub is_refused: bool,
     /// Whether the store verifies the user's password.
     pub checks_password: bool,
+    /// Whether files are encrypted or in an object store, as on every storage that is not configured.
+    pub has_versions: bool,
 }
 
 /// This node's configured storages and per-user storages.
@@ -165,6 +167,7 @@ impl Storages {
         let state = self.by_name.get(&home.storage).map(ArcSwap::load_full);
         HomeStorage {
             case_folding: state.as_ref().is_some_and(|state| state.storage.capability().case_folding),
+            has_versions: state.as_ref().is_none_or(|state| state.storage.has_versions()),
             is_refused: state.is_some_and(|state| state.why_refused().is_some()),
             checks_password: false,
         }

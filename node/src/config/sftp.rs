@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use flotilla_auth::Cidr;
+use flotilla_model::UploadMode;
 use flotilla_session::CoreConfig;
 use flotilla_ssh::{AlgorithmList, Algorithms, Limits, ListError, Listen, Offer, PenaltyRules, Program};
 use flotilla_vfs::Durability;
@@ -55,10 +56,10 @@ pub struct SftpSection {
     /// With `close`, an upload is synced to disk before CLOSE is acknowledged. `none` skips the sync, as OpenSSH does.
     pub durability: Durability,
     /// When an upload becomes visible, numbered as in SFTPGo. 0: at OPEN. 1: at CLOSE. 2: at CLOSE, and an interrupted
-    /// upload can be resumed.
+    /// upload can be resumed. A user's or group's `upload_mode` replaces it.
     #[schemars(range(max = 2))]
     pub upload_mode: u8,
-    /// How long `upload_mode` 2 keeps an interrupted upload.
+    /// How long an interrupted upload is kept for resuming.
     pub keep_hours: u32,
     /// How changes of mode, owner and times are handled, numbered as in SFTPGo. 0 and 2: applied. 1: silently ignored.
     #[schemars(range(max = 2))]
@@ -152,8 +153,8 @@ impl SftpSection {
     pub fn core(&self) -> CoreConfig {
         CoreConfig {
             durability: self.durability,
-            in_place: self.upload_mode == 0,
-            keep: Duration::from_hours(if self.upload_mode == 2 { self.keep_hours.into() } else { 0 }),
+            upload_mode: UploadMode::ALL[usize::from(self.upload_mode.min(2))],
+            keep: Duration::from_hours(self.keep_hours.into()),
             ignore_attributes: self.setstat_mode == 1,
             create_missing_folders: self.create_missing_folders,
             file_events: self.file_events,

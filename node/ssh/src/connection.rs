@@ -84,6 +84,8 @@ async fn run_ssh(peer: Arc<Peer>, sock: SshStream, open: &OpenConnection) -> Res
         }
     };
     peer.set_handle(running.handle());
+    let weak_peer = Arc::downgrade(&peer);
+    peer.connection.set_keepalive(Box::new(move || weak_peer.upgrade().iter().for_each(|peer| peer.send_keepalive())));
     if let Some(reason) = unavailable {
         peer.turn_away(reason).await;
     }

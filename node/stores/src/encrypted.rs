@@ -50,6 +50,10 @@ impl Storage for EncryptedStorage {
         self.inner.name()
     }
 
+    fn has_versions(&self) -> bool {
+        true
+    }
+
     fn capability(&self) -> &Capability {
         self.inner.capability()
     }

@@ -160,6 +160,10 @@ pub trait Storage: Send + Sync + 'static {
     fn is_mounted(&self) -> bool {
         true
     }
+    /// Returns what [`Root::has_versions`] gives for all of its roots.
+    fn has_versions(&self) -> bool {
+        !self.is_mounted()
+    }
     /// Fails if the storage's credentials are known to forbid uploads below this root. Stores nothing.
     async fn check_writable(&self, _path: &str) -> VfsResult<()> {
         Ok(())

@@ -38,6 +38,7 @@ pub fn rules(rules: &model::RuleValues) -> v1::AccountRules {
         ftp_data_addresses: rules.ftp_data_addresses.clone(),
         portal: rules.portal.clone(),
         web_client: rules.web_client.clone(),
+        upload_mode: rules.upload_mode.clone(),
     }
 }
 
@@ -78,6 +79,7 @@ pub fn rules_from(rules: Option<v1::AccountRules>) -> model::Rules {
         Rule::FtpDataAddresses(rules.ftp_data_addresses),
         Rule::Portal(rules.portal),
         Rule::WebClient(rules.web_client),
+        Rule::UploadMode(rules.upload_mode),
     ])
 }
 

@@ -1702,6 +1702,10 @@ pub struct AccountRules {
     /// SFTPGo's denials, such as shares-disabled. They take from portal.
     #[prost(string, repeated, tag = "17")]
     pub web_client: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// When an upload becomes visible, and what an interruption leaves: "direct", "whole" or "resumable". Empty leaves it
+    /// to the groups and to sftp.upload_mode.
+    #[prost(string, tag = "18")]
+    pub upload_mode: ::prost::alloc::string::String,
 }
 /// The file names that a folder and its subfolders allow, as shell patterns. Case is ignored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2182,7 +2186,7 @@ pub struct CheckAccessResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessFinding {
     /// "listener", "ban", "login", "credential", "session", "storage", "mount", "permission", "pattern", "name",
-    /// "size", "quota" or "transfer".
+    /// "size", "mode", "quota" or "transfer".
     #[prost(string, tag = "1")]
     pub check: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]

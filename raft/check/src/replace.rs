@@ -1,5 +1,5 @@
 //! A model of an upload over a stored file that is cut and resumed, while its user downloads that name (protocol rules
-//! 11.4 to 11.10 and 16.3).
+//! 11.3 to 11.10 and 16.3).
 //!
 //! OPEN calls the real table, and the model implements the other rules itself. A file is a list of blocks. The
 //! client may be cut at any step, and the node may notice that much later, or die. So an earlier attempt may still
@@ -16,7 +16,7 @@ pub use self::client::Uploader;
 use self::client::{Client, Shown};
 pub use self::reader::Downloader;
 use self::reader::Reader;
-use self::server::{Note, Upload};
+use self::server::{Note, NoteState, Upload};
 pub use self::variant::Variant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -46,6 +46,8 @@ pub struct ModelState {
     /// Whether the client acts on a size that its session could not check. Only the joining of versions is then
     /// excluded.
     is_unguarded: bool,
+    /// The running upload that other sessions count as cut.
+    stalled: Option<usize>,
     has_resumed: bool,
     reader: Reader,
 }
@@ -63,6 +65,8 @@ pub enum Step {
     Publish(usize),
     /// The node sees the cut, or dies.
     End(usize),
+    /// The upload's client stalls, or sends something again.
+    Stall(usize),
     Fail(usize),
     DropPart,
     Expire,
@@ -97,7 +101,9 @@ impl Model for ReplaceModel {
     fn actions(&self, s: &ModelState, steps: &mut Vec<Step>) {
         use Step::*;
         steps.extend([Client, Cut, CutAndLag, GiveUp, Reader, DropPart, Expire]);
-        steps.extend(s.uploads.iter().flat_map(|upload| [Checkpoint, Publish, End, Fail].map(|step| step(upload.id))));
+        steps.extend(
+            s.uploads.iter().flat_map(|upload| [Checkpoint, Publish, End, Stall, Fail].map(|step| step(upload.id))),
+        );
     }
 
     fn next_state(&self, s: &ModelState, step: Step) -> Option<ModelState> {
@@ -112,11 +118,14 @@ impl Model for ReplaceModel {
             Step::Checkpoint(id) => self.checkpoint(&mut s, id)?,
             Step::Publish(id) => self.publish(&mut s, id)?,
             Step::End(id) if id != s.attempt || !s.client.is_connected() => s.end(id, false),
+            Step::Stall(id) => s.toggle_stall(id)?,
             Step::Fail(id) if id != s.attempt => s.end(id, true),
             Step::DropPart => self.drop_part(&mut s)?,
             Step::Expire if s.client == Client::Failed && s.uploads.is_empty() => s.notes.clear(),
             _ => return None,
         }
+        s.stalled =
+            s.stalled.filter(|id| s.notes.iter().any(|note| note.id == *id && note.state == NoteState::Running));
         Some(s)
     }
 

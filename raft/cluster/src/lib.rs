@@ -163,6 +163,11 @@ pub trait NodeCallbacks: Send + Sync + 'static {
     /// Takes at most 2.5 s.
     async fn probe(&self, sessions: Vec<SessionId>) -> Vec<ProbeAnswer>;
 
+    /// Waits until the client of a local session sends something or has stalled (protocol rule 11.3). Takes at most 7 s.
+    async fn has_stalled(&self, _session: SessionId) -> bool {
+        false
+    }
+
     /// Returns this node's report, or `None` while it starts. `asked_at` is the asker's time in Unix milliseconds. The
     /// report's intervals are aligned to it, so that the reports of nodes with different clocks can be summed.
     fn report(&self, _asked_at: u64) -> Option<report::NodeReport> {
@@ -303,6 +308,12 @@ pub trait Cluster: Send + Sync + 'static {
     /// Asks `node` whether these sessions are still alive (protocol rule 2.5). Returns `None` if the node times out or
     /// is unreachable.
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>>;
+
+    /// Calls [`NodeCallbacks::has_stalled`] on the session's node. Returns `false` if that node times out, is
+    /// unreachable or runs an older version.
+    async fn has_stalled(&self, _session: SessionId) -> bool {
+        false
+    }
 }
 
 /// Generates a UUIDv7 request id from the current time, for a caller that supplied none.

@@ -85,6 +85,11 @@ pub enum Detail {
     Sent(Box<crate::SentBytes>),
     /// The size of the file of which a download was sent a part. Only the users of automations have it.
     FileSize(u64),
+    /// An upload has continued a part of `offset` bytes, which had been kept for this long.
+    ResumedAt {
+        offset: u64,
+        part_age_seconds: u64,
+    },
 }
 
 impl Detail {

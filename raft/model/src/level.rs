@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 14;
+pub const FEATURE_LEVEL: u32 = 15;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
@@ -116,3 +116,10 @@ pub const CLOCK_JUMPS: u32 = 14;
 pub const GUIDED_PORTAL: u32 = 14;
 /// The event of a download says whether it has skipped bytes, and whether it continues an earlier one.
 pub const RESUMED_DOWNLOADS: u32 = 14;
+
+/// Users and groups have an upload mode.
+pub const UPLOAD_MODES: u32 = 15;
+/// The event of a resumed upload says where it has resumed (`Detail::ResumedAt`).
+pub const RESUMED_UPLOADS: u32 = 15;
+/// Appends that write a new version of their file wait for each other (`UploadOrigin::AppendQueue`).
+pub const APPEND_QUEUES: u32 = 15;

@@ -182,6 +182,7 @@ fn join_lists(spec: &mut UserSpec, group: &GroupSpec) {
     join(&mut spec.rules.access_times, &group.rules.access_times);
     join(&mut spec.rules.two_factor_protocols, &group.rules.two_factor_protocols);
     spec.rules.allow_certificates |= group.rules.allow_certificates;
+    unless_set(&mut spec.rules.upload_mode, group.rules.upload_mode.clone());
     unless_set(&mut spec.rules.ftp_upload_end, group.rules.ftp_upload_end.clone());
     unless_set(&mut spec.rules.ftp_ascii, group.rules.ftp_ascii.clone());
     join(&mut spec.rules.ftp_data_addresses, &group.rules.ftp_data_addresses);

@@ -57,6 +57,8 @@ pub enum ManageRequest {
     Report {
         asked_at: u64,
     },
+    /// Asks whether the client of a session has stalled.
+    HasStalled(SessionId),
 }
 
 /// The response to a [`ManageRequest`] request.
@@ -74,6 +76,7 @@ pub enum ManageResponse {
     Storages(Vec<String>),
     Archive(Vec<u8>),
     Report(Option<Box<NodeReport>>),
+    HasStalled(bool),
 }
 
 /// The gRPC metadata key for the [`StoreStart`] in an append response. The value identifies the responding process.

@@ -91,6 +91,7 @@ impl<'a> InForce<'a> {
                 (self.fact("Needs a code", "two_factor_protocols", over.as_str()))
             }
             @if rules.allow_certificates { (self.fact("Certificates", "allow_certificates", "Accepted")) }
+            @if !rules.upload_mode.is_empty() { (self.fact("Upload mode", "upload_mode", &rules.upload_mode)) }
             @if rules.require_ftp_tls { (self.fact("TLS for FTP", "ftp_security", "Required")) }
             @if !rules.ftp_upload_end.is_empty() {
                 (self.fact("FTP upload end", "ftp_upload_end", &rules.ftp_upload_end))

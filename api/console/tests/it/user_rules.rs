@@ -42,6 +42,7 @@ pub fn every_rule(site: &Site) -> Rules {
         Rule::FtpDataAddresses(vec!["192.0.2.0/28".into(), "2001:db8::1".into()]),
         Rule::Portal(vec!["files".into(), "keys".into()]),
         Rule::WebClient(vec!["mfa-disabled".into()]),
+        Rule::UploadMode("whole".into()),
     ]);
     assert!(rules.all().iter().all(Rule::is_set), "a new rule needs a value here");
     rules

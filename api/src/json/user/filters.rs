@@ -56,6 +56,8 @@ pub(crate) struct FiltersBody {
     portal: Option<Vec<String>>,
     /// Denials that take from `portal`, such as `shares-disabled`.
     web_client: Vec<String>,
+    /// When an upload becomes visible: `direct`, `whole` or `resumable`. A PUT that omits it keeps it.
+    upload_mode: Option<String>,
 }
 
 /// The limits for uploads, downloads and both together, in MiB.
@@ -85,6 +87,7 @@ impl FiltersBody {
             Rule::FtpDataAddresses(self.ftp_data_addresses.unwrap_or_default()),
             Rule::Portal(self.portal.unwrap_or_default()),
             Rule::WebClient(self.web_client),
+            Rule::UploadMode(self.upload_mode.unwrap_or_default()),
         ]);
         let Self { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size, .. } = self;
         Ok((Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size }, rules))
@@ -101,6 +104,7 @@ impl FiltersBody {
             ("ftp_ascii", self.ftp_ascii.is_none()),
             ("ftp_data_addresses", self.ftp_data_addresses.is_none()),
             ("portal", self.portal.is_none()),
+            ("upload_mode", self.upload_mode.is_none()),
         ];
         OmittedFields {
             names: additions.into_iter().filter_map(|(name, is_omitted)| is_omitted.then_some(name)).collect(),
@@ -163,6 +167,8 @@ pub(crate) struct FiltersShown {
     portal: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     web_client: Vec<String>,
+    #[serde(skip_serializing_if = "is_unset")]
+    upload_mode: String,
     hooks: Hooks,
     totp_config: Totp,
 }
@@ -202,6 +208,7 @@ impl RulesShown {
             ftp_data_addresses: rules.ftp_data_addresses.clone(),
             portal: rules.portal.clone(),
             web_client: rules.web_client.clone(),
+            upload_mode: rules.upload_mode.clone(),
             hooks: Hooks::default(),
             totp_config,
         };

@@ -54,6 +54,7 @@ impl Service {
         let options = MoveOptions { bandwidth: input.bandwidth, grace_seconds, keeps_files: input.keep_files };
         let begin = |state: &State| {
             self.check_home_reachable(state, &username)?;
+            self.check_direct_move(state, &username, &to)?;
             Ok(Command::Move(MoveCommand { username: username.clone(), step: MoveStep::Begin { to, sealed, options } }))
         };
         self.change_on(caller, id, begin).await

@@ -7,6 +7,7 @@ use flotilla_model::command::{Put, UpdateUser};
 use flotilla_model::{Command, GroupSpec, LogIndex, Name, NodeId, RequestId, State, User, UserPatch, WallTime};
 
 use super::foreign_homes;
+use super::preview::Subject;
 use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
 use crate::service::request::request_context;
@@ -34,6 +35,7 @@ impl Service {
     /// Tries `command` on the members, if it changes a group. A retry is not tried, because the log answers it.
     pub(in crate::service) async fn try_new_request(
         &self,
+        caller: &Caller,
         id: Option<RequestId>,
         command: &Command,
     ) -> Result<(), ApiError> {
@@ -42,7 +44,13 @@ impl Service {
         if id.is_some_and(|id| state.answer_of(id).is_some() || state.has_forgotten(id)) {
             return Ok(());
         }
-        try_on_members(&state, put.clone()).await.map(drop)
+
+        let after = try_on_members(&state, put.clone()).await?;
+        // A dump must load as it was made.
+        if caller.in_bulk {
+            return Ok(());
+        }
+        self.check_direct_uploads(&state, &after, &Subject::Group(put.name.clone()))
     }
 
     /// Waits for the members, if `command` has changed a group.

@@ -266,6 +266,7 @@ impl Service {
     }
 
     async fn preview(&self, before: &State, after: State, subject: Subject) -> Result<Preview, ApiError> {
+        self.check_direct_uploads(before, &after, &subject)?;
         let mut preview = self.compare(before, after, subject, PREVIEWED_MEMBERS).await?.preview;
         preview.warnings.into_iter().for_each(request_context::warn);
         if preview.members > PREVIEWED_MEMBERS {

@@ -15,7 +15,9 @@ pub(crate) const MIB: u64 = 1 << 20;
 impl Service {
     /// Fails if some member could not read these rules.
     pub(crate) fn require_readable(&self, rules: &Rules) -> Result<(), ApiError> {
-        if rules.has_portal_rules() {
+        if !rules.upload_mode.is_empty() {
+            self.require_feature_level(flotilla_model::level::UPLOAD_MODES, "an upload mode")
+        } else if rules.has_portal_rules() {
             self.require_feature_level(flotilla_model::level::PORTAL, "the portal")
         } else if rules.has_ftp_quirks() {
             self.require_feature_level(FTP_QUIRKS, "a setting for an FTP client")
@@ -76,7 +78,7 @@ fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
             checks::one_of("filters.two_factor_protocols", protocols, &crate::Protocol::FILTER_NAMES)?;
             *protocols = distinct(protocols.iter().cloned());
         }
-        Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) => *word = word.trim().to_lowercase(),
+        Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) | Rule::UploadMode(word) => *word = word.trim().to_lowercase(),
         Rule::FtpDataAddresses(ranges) => {
             *ranges = distinct(checks::networks("filters.ftp_data_addresses", ranges)?.into_iter());
         }

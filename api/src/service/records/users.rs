@@ -234,6 +234,9 @@ impl Service {
         let (owner, mounts) = (Referrer::User(username.clone()), take_quotas(mounts_of(&mut change)));
         let command = self.user_command(caller, change, sealed).await?;
         self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
+        if !caller.in_bulk {
+            self.try_direct_uploads(&command, &Subject::User(username.clone()))?;
+        }
         let changed = self.change(caller, id, command).await?;
         let after = self.local_state();
         self.warn_of_reach(caller, &before, &after, Changed::User(username.clone())).await;

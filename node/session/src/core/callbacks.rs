@@ -45,6 +45,10 @@ impl NodeCallbacks for CoreCallbacks {
         futures::future::join_all(asked).await
     }
 
+    async fn has_stalled(&self, session: SessionId) -> bool {
+        self.registry.has_stalled(session).await
+    }
+
     async fn storages(&self, request: StorageRequest) -> Vec<String> {
         match request {
             StorageRequest::Status => self

@@ -163,6 +163,11 @@ impl Registry {
             Some(entry) => entry.probe().await,
         }
     }
+
+    pub async fn has_stalled(&self, id: SessionId) -> bool {
+        let Some(entry) = self.get(id) else { return true };
+        entry.connection.has_stalled().await
+    }
 }
 
 impl Entry {

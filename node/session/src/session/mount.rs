@@ -4,10 +4,12 @@
 //! from the login on. A virtual folder is opened at its first use.
 
 mod account;
+mod append_queue;
 mod arrivals;
 mod change;
 mod claim;
 mod command_log;
+mod current_notes;
 mod events;
 pub(crate) mod file_search;
 mod folder;
@@ -34,11 +36,12 @@ use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use flotilla_model::{AccountId, EventMount, User};
+use flotilla_model::{AccountId, EventMount, UploadMode, User};
 use flotilla_vfs::{InodeName, Owner, Root};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
+pub(crate) use append_queue::AppendTurn;
 pub(crate) use change::{Change, ReadOnly};
 pub(crate) use claim::{Claim, side_path};
 pub(crate) use command_log::Line;
@@ -51,6 +54,7 @@ pub(crate) use quota::settle;
 
 use crate::files::path::VPath;
 use crate::ledger::AccountHandle;
+use crate::rules::UploadPlace;
 use crate::session::Session;
 use crate::session::file::Upload;
 use crate::session::services::{CoreConfig, Services};
@@ -88,6 +92,8 @@ pub(crate) struct MountState {
     pub checkpoint_timer: crate::session::file::CheckpointTimer,
     series: Mutex<series::Series>,
     shown_sizes: shown::ShownSizes,
+    /// The path and the size of the session's last STAT, for an append that must wait.
+    pub last_stat: Mutex<Option<(VPath, u64)>>,
 }
 
 impl Deref for Mount {
@@ -101,6 +107,19 @@ impl Deref for Mount {
 impl Mount {
     pub fn config(&self) -> &CoreConfig {
         &self.session.services.config
+    }
+
+    pub fn upload_place(&self) -> UploadPlace {
+        self.config().upload_place(self.root.has_versions())
+    }
+
+    pub fn upload_mode(&self) -> UploadMode {
+        self.upload_place().mode(&self.session.rules())
+    }
+
+    /// Returns whether this session may continue a part. The portal may in every mode, because it checks the content.
+    pub fn resumes_parts(&self) -> bool {
+        self.session.is_http() || self.upload_mode() == UploadMode::Resumable
     }
 
     /// Returns whether an edit changes the stored file. Otherwise it writes a new version (protocol rule 13.6).
@@ -135,6 +154,7 @@ impl MountState {
             checkpoint_timer: Default::default(),
             series: Mutex::default(),
             shown_sizes: shown::ShownSizes::default(),
+            last_stat: Mutex::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use flotilla_archive::{Archive, History};
 use flotilla_auth::VerifierConfig;
 use flotilla_cluster::Cluster;
-use flotilla_model::Root;
+use flotilla_model::{Root, UploadMode};
 use flotilla_vfs::Durability;
 
 use crate::events::actions::Actions;
@@ -20,6 +20,7 @@ use crate::ledger::captures::Captures;
 use crate::ledger::open_inodes::OpenInodes;
 use crate::ledger::{Ledger, LedgerConfig};
 use crate::login_monitor::LoginMonitor;
+use crate::rules::UploadPlace;
 use crate::session::refusals::RefusalPacer;
 use crate::storages::Storages;
 
@@ -27,8 +28,8 @@ use crate::storages::Storages;
 #[derive(Clone, Debug)]
 pub struct CoreConfig {
     pub durability: Durability,
-    /// Whether an upload appears under its final name at OPEN and is written there, instead of appearing at CLOSE.
-    pub in_place: bool,
+    /// The mode of the users who have none.
+    pub upload_mode: UploadMode,
     /// The time for which an interrupted upload is kept. Zero disables keeping.
     pub keep: Duration,
     /// The time that an upload must have run to be kept after an interruption.
@@ -79,7 +80,7 @@ impl Default for CoreConfig {
     fn default() -> Self {
         CoreConfig {
             durability: Durability::Close,
-            in_place: false,
+            upload_mode: UploadMode::Resumable,
             keep: Duration::from_secs(24 * 3_600),
             keep_after: Duration::from_secs(1),
             create_missing_folders: false,
@@ -105,6 +106,16 @@ impl Default for CoreConfig {
             codes: None,
             ledger: LedgerConfig::default(),
         }
+    }
+}
+
+impl CoreConfig {
+    pub(crate) fn has_sync_upload_hook(&self) -> bool {
+        self.actions.as_ref().is_some_and(|actions| actions.sync.contains("upload"))
+    }
+
+    pub(crate) fn upload_place(&self, has_versions: bool) -> UploadPlace {
+        UploadPlace { node_mode: self.upload_mode, has_sync_hook: self.has_sync_upload_hook(), has_versions }
     }
 }
 

@@ -133,7 +133,7 @@ async fn check_handle(node: &mut Node, file: &str, flags: OpenFlags, exists: boo
 #[tokio::test]
 async fn events_and_hook_calls_follow_the_bytes_under_all_flags() {
     let reviewed = CoreConfig { reviews_uploads: true, ..CoreConfig::default() };
-    let in_place = CoreConfig { in_place: true, ..CoreConfig::default() };
+    let in_place = CoreConfig { upload_mode: flotilla_model::UploadMode::Direct, ..CoreConfig::default() };
     for config in [CoreConfig::default(), reviewed, in_place] {
         let mut node = Node::start(TRUNCATIONS, config, spec("demo")).await;
         for bits in 0..128 {
@@ -263,7 +263,12 @@ async fn removing_an_absent_file_is_no_refusal_and_a_flood_of_refusals_is_slowed
 
 #[tokio::test]
 async fn another_node_sees_the_writer_of_an_upload_in_place() {
-    let node = Node::start(TRUNCATIONS, CoreConfig { in_place: true, ..CoreConfig::default() }, spec("demo")).await;
+    let node = Node::start(
+        TRUNCATIONS,
+        CoreConfig { upload_mode: flotilla_model::UploadMode::Direct, ..CoreConfig::default() },
+        spec("demo"),
+    )
+    .await;
     let storage = LocalStorage::open("files", node.folder.path(), LocalOptions::default()).await.unwrap();
     let root = storage.open_root("demo", 0).await.unwrap();
 

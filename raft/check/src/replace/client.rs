@@ -160,8 +160,9 @@ impl ReplaceModel {
 
         match action {
             Action::Continue => {
-                let Some(NoteState::Interrupted(part)) = s.notes.pop().map(|note| note.state) else {
-                    return Client::Failed;
+                let part = match s.notes.pop().map(|note| note.state) {
+                    Some(NoteState::Interrupted(part)) => part,
+                    _ => Vec::new(),
                 };
                 let min_size = part.len() + 1;
                 self.begin(s, part, min_size);

@@ -39,9 +39,21 @@ pub(super) enum Phase {
 }
 
 impl ModelState {
-    /// Returns the kept length, if the last note is that of an interrupted upload.
+    /// Returns the kept length, if the last note is that of an interrupted or stalled upload.
     pub(super) fn kept(&self) -> Option<usize> {
-        self.notes.last().filter(|note| matches!(note.state, NoteState::Interrupted(_))).map(|note| note.length)
+        let note = self.notes.last()?;
+        match note.state {
+            NoteState::Interrupted(_) => Some(note.length),
+            NoteState::Running if self.stalled == Some(note.id) => Some(0),
+            NoteState::Running | NoteState::Failed => None,
+        }
+    }
+
+    /// A stalled overlay blocks its name, as every overlay does in this model.
+    pub(super) fn toggle_stall(&mut self, id: usize) -> Option<()> {
+        self.upload(id).filter(|upload| !upload.is_overlay)?;
+        self.stalled = if self.stalled == Some(id) { None } else { Some(id) };
+        Some(())
     }
 
     pub(super) fn upload(&mut self, id: usize) -> Option<&mut Upload> {
@@ -154,7 +166,7 @@ impl ReplaceModel {
     }
 
     pub(super) fn drop_part(&self, s: &mut ModelState) -> Option<()> {
-        s.kept()?;
+        s.notes.last().filter(|note| matches!(note.state, NoteState::Interrupted(_)))?;
         let id = s.notes.pop()?.id;
         if self.variant != Variant::ForgetsWithPart {
             s.notes.push(Note { id, length: 0, state: NoteState::Interrupted(Vec::new()) });

@@ -137,6 +137,7 @@ fn narrows_rule(rule: &Rule, before: &Rules, after: &Rules) -> bool {
         | Rule::TotalDownloadBandwidth(_)
         | Rule::Retention(_)
         | Rule::ExternalAuthCacheSeconds(_)
+        | Rule::UploadMode(_)
         | Rule::FtpUploadEnd(_)
         | Rule::FtpAscii(_) => false,
     }

@@ -13,6 +13,7 @@ type Need = Option<(u32, &'static str)>;
 const FTP_QUIRK: Need = Some((FTP_QUIRKS, "a setting for an FTP client"));
 const GUESTS_ANYWHERE: Need = Some((crate::level::GUIDED_PORTAL, "guests from any address"));
 const PORTAL: Need = Some((crate::level::PORTAL, "the portal"));
+const UPLOAD_MODE: Need = Some((crate::level::UPLOAD_MODES, "an upload mode"));
 
 impl Command {
     pub fn needs_level(&self) -> Need {
@@ -26,6 +27,7 @@ impl Command {
             Command::WithFilesystem(with) => of_change(&with.change).max(Some((FILESYSTEMS, "a user's own storage"))),
             Command::Portal(command) if command.step.level() == crate::level::PORTAL => PORTAL,
             Command::Portal(command) => Some((command.step.level(), "this part of the portal")),
+            Command::PutGroup(put) if !put.spec.rules.upload_mode.is_empty() => UPLOAD_MODE,
             Command::PutGroup(put) if put.spec.rules.admits_guests_anywhere() => GUESTS_ANYWHERE,
             Command::PutGroup(put) if put.spec.rules.has_portal_rules() => PORTAL,
             Command::Ban(super::BanCommand::Put { spec, .. } | super::BanCommand::Add { spec, .. })
@@ -119,6 +121,7 @@ fn of_spec(username: &Username, spec: &UserSpec) -> Need {
         .max(FTP_QUIRK.filter(|_| spec.rules.has_ftp_quirks()))
         .max(PORTAL.filter(|_| spec.rules.has_portal_rules()))
         .max(GUESTS_ANYWHERE.filter(|_| spec.rules.admits_guests_anywhere()))
+        .max(UPLOAD_MODE.filter(|_| !spec.rules.upload_mode.is_empty()))
 }
 
 fn of_patch(username: &Username, patch: &UserPatch) -> Need {
@@ -129,6 +132,7 @@ fn of_patch(username: &Username, patch: &UserPatch) -> Need {
         .max(FTP_QUIRK.filter(|_| patch.rules.iter().any(|rule| rule.level() == FTP_QUIRKS)))
         .max(PORTAL.filter(|_| patch.rules.iter().any(|rule| rule.level() == crate::level::PORTAL)))
         .max(GUESTS_ANYWHERE.filter(|_| patch.rules.iter().any(|rule| rule.level() == crate::level::GUIDED_PORTAL)))
+        .max(UPLOAD_MODE.filter(|_| patch.rules.iter().any(|rule| rule.level() == crate::level::UPLOAD_MODES)))
 }
 
 fn of_user(username: &Username, groups: &[MemberOf], role: Option<&Name>) -> Need {

@@ -89,6 +89,8 @@ rules! {
     Portal, portal: Vec<String> = "portal";
     /// SFTPGo's denials, which take from `portal`: some of [`crate::WEB_CLIENT_DENIALS`].
     WebClient, web_client: Vec<String> = "web_client";
+    /// The name of an [`crate::UploadMode`], or empty for the node's setting.
+    UploadMode, upload_mode: String = "upload_mode";
 }
 
 pub const FTP_UPLOAD_ENDS: [&str; 2] = ["careful", "any"];
@@ -104,6 +106,7 @@ impl Rule {
                 crate::level::GUIDED_PORTAL
             }
             Rule::Portal(_) | Rule::WebClient(_) => crate::level::PORTAL,
+            Rule::UploadMode(_) => crate::level::UPLOAD_MODES,
             _ => crate::level::ACCOUNTS,
         }
     }

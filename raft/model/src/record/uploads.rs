@@ -51,6 +51,8 @@ pub enum UploadOrigin {
     Tagged(UploadTag),
     FreeName,
     Over(ReplacedFile),
+    /// The note has no draft. It holds a place among the appends to its name (protocol rule 13.6).
+    AppendQueue,
 }
 
 /// The file that had an upload's name. Its size and time reveal an edit, or a new file with a reused inode number.
@@ -125,7 +127,7 @@ impl NotedUpload {
     /// Returns whether `stored` is known to have come to the name after the upload began.
     pub fn is_overtaken_by(&self, stored: ReplacedFile) -> bool {
         match self.origin {
-            UploadOrigin::Unknown | UploadOrigin::Tagged(_) => false,
+            UploadOrigin::Unknown | UploadOrigin::Tagged(_) | UploadOrigin::AppendQueue => false,
             UploadOrigin::FreeName => true,
             UploadOrigin::Over(old) => old != stored,
         }
@@ -173,6 +175,13 @@ impl State {
     /// Returns the account's unexpired uploads that have data to resume from. Some may still be running.
     pub fn resumable_uploads(&self, account: AccountId) -> impl Iterator<Item = &NotedUpload> {
         self.noted_uploads(account).iter().filter(move |noted| noted.length > 0 && !self.is_expired(account, noted))
+    }
+
+    /// Returns the note of the append to `target` whose turn it is.
+    pub fn first_append(&self, account: AccountId, target: &UploadTarget) -> Option<&NotedUpload> {
+        let is_queued = |noted: &&NotedUpload| noted.origin == UploadOrigin::AppendQueue && noted.target == *target;
+        let mut queue = self.noted_uploads(account).iter().filter(is_queued);
+        queue.find(|noted| self.living_writer(noted).is_some_and(|writer| self.session(writer).is_some()))
     }
 
     pub fn loans(&self, account: AccountId) -> &[Loan] {

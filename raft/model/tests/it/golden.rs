@@ -12,6 +12,7 @@ mod hashes;
 mod portal;
 mod rules;
 mod snapshot;
+mod upload_modes;
 
 use std::fmt::Write as _;
 use std::path::Path;

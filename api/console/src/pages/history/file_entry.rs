@@ -41,6 +41,10 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
                 "upload_failed" | "download_failed" => { "It stopped after " (bytes) ". " },
                 _ => {},
             }
+            @if number(event, "resumed_at") > 0 {
+                "It resumed after " (size::display(number(event, "resumed_at")))
+                ", which had been kept for " (number(event, "part_age_seconds")) " s. "
+            }
             @if let Some(origin) = origin(event) { (origin) ". " }
             @if moved_to.is_none() && is_move_to_folder(&event.kind, detail(event, "protocol")) {
                 a href=(outcomes_url(event)) { "Show the target" } " "

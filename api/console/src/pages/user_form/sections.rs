@@ -48,7 +48,7 @@ impl SettingsForm<'_> {
         self.fold(list.name, label(list.name), otherwise, list.render(&self.form, &self.records, self.notes(list.name)))
     }
 
-    /// Renders eight sections. `login` renders the login rules that only a user or only a group has.
+    /// Renders nine sections. `login` renders the login rules that only a user or only a group has.
     pub fn limits_and_rules(&self, login: impl Fn() -> Markup) -> Markup {
         html! {
             (self.fold("limits", "Limits", "None", self.limits()))
@@ -57,6 +57,7 @@ impl SettingsForm<'_> {
             (self.list(&lists::ACCESS_TIMES, "Any time"))
             (self.list(&lists::PATTERNS, "Any name"))
             (self.list(&lists::RETENTION, "Files are kept"))
+            (self.fold("uploads", "Uploads", "As the node says", self.uploads()))
             (self.fold("ftp", "FTP", "As the listener says", self.ftp()))
             (self.fold("portal", "Portal", "No access", self.portal()))
         }
@@ -109,6 +110,17 @@ impl SettingsForm<'_> {
             "",
             &Vec::from_iter(lists.into_iter().zip(labels.iter().map(String::as_str))),
         )
+    }
+
+    fn uploads(&self) -> Markup {
+        let modes = [
+            ("", "As a group or the node says"),
+            ("whole", "Whole: a retry starts again"),
+            ("resumable", "Resumable: a retry can continue"),
+            ("direct", "Direct: visible at once"),
+        ];
+        let hint = "Choose Whole for scheduled jobs. With Direct, readers can take half files.";
+        html! { div.columns { (self.choice("upload_mode", hint, &modes)) } }
     }
 
     fn ftp(&self) -> Markup {

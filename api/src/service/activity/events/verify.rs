@@ -18,7 +18,7 @@ const MAX_LINE_BYTES: u64 = 16 << 20;
 const FIELDS: [&str; 10] =
     ["number", "log_index", "timestamp", "kind", "actor", "source", "object_type", "object_name", "changes", "hash"];
 /// The details that a line may have only if its proof does. Other extra details may come from a later version.
-const DETAILS: [&str; 21] = [
+const DETAILS: [&str; 23] = [
     "username",
     "role",
     "status",
@@ -31,6 +31,8 @@ const DETAILS: [&str; 21] = [
     "keys_added",
     "keys_removed",
     "reached_end",
+    "resumed_at",
+    "part_age_seconds",
     "tls",
     "client",
     "host_key",

@@ -63,7 +63,7 @@ pub struct AccessAnswer {
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Finding {
     /// `listener`, `ban`, `login`, `credential`, `session`, `storage`, `mount`, `permission`, `pattern`, `name`,
-    /// `size`, `quota` or `transfer`.
+    /// `size`, `mode`, `quota` or `transfer`.
     pub check: &'static str,
     pub allowed: bool,
     /// The rule that decides, in words.
@@ -118,6 +118,7 @@ impl Service {
                 ("pattern", operation.pattern()),
                 ("name", taken_name),
                 ("size", upload::largest_size(&operation)),
+                ("mode", self.upload_mode(&operation, storage, question.protocol()?)),
                 ("quota", limits::quota(&operation)),
                 ("transfer", limits::transfer(&state, &user, *wanted)),
             ]);
@@ -125,6 +126,7 @@ impl Service {
         let findings =
             Vec::from_iter(rulings.iter().filter_map(|(check, ruling)| Some(Finding::of(check, ruling.as_ref()?))));
         let (mut warnings, mut is_barred_lately) = (flaws_of_user(&state, &user, self.storage_folders()), false);
+        warnings.extend(self.flaws_of_upload_mode(&state, &user));
         if question.address.trim().is_empty() {
             let (addresses, protocol) = (self.last_addresses(caller, &user).await, question.protocol()?);
             let barred = self.barred_address(caller, &state, addresses.into_iter().map(|address| (address, protocol)));

@@ -1,10 +1,10 @@
-//! The findings of an access check about the uploaded file itself: its name and its size.
+//! The findings of an access check about the uploaded file itself: its name, its size and its upload mode.
 
 use std::time::Duration;
 
 use flotilla_model::Permission;
-use flotilla_session::FileKind;
 use flotilla_session::rules::{Operation, Ruling, Source};
+use flotilla_session::{FileKind, HomeStorage, Protocol};
 
 use crate::human::size;
 use crate::service::Service;
@@ -13,6 +13,27 @@ use crate::service::request::request_context;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Service {
+    /// Names the mode in force, if the user or a group has chosen one. The portal has no modes.
+    pub(super) fn upload_mode(
+        &self,
+        upload: &Operation<'_>,
+        storage: HomeStorage,
+        protocol: Protocol,
+    ) -> Option<Ruling> {
+        let Operation { state, user, wanted, .. } = upload;
+        let is_upload = matches!(wanted, Permission::Upload | Permission::Overwrite);
+        if !is_upload || user.rules.upload_mode.is_empty() || protocol == Protocol::Http {
+            return None;
+        }
+
+        let mode = self.core.as_ref()?.upload_place(storage).mode(&user.rules).name();
+        let source = Source::of(state, user, |spec| spec.rules.upload_mode.clone());
+        if mode == user.rules.upload_mode {
+            return Some(source.allows(format!("the upload mode is {mode}")));
+        }
+        Some(source.allows(format!("the upload mode {} acts as {mode} here", user.rules.upload_mode)))
+    }
+
     /// Checks whether an upload's name is taken in a folder where the user may not overwrite.
     ///
     /// The storage is asked only if the user may upload that name. So the answer holds nothing that the user could not

@@ -86,6 +86,7 @@ fn wider_rule(rule: &Rule, old: &Rules, new: &Rules) -> Vec<String> {
         | Rule::TotalDownloadBandwidth(_)
         | Rule::Retention(_)
         | Rule::ExternalAuthCacheSeconds(_)
+        | Rule::UploadMode(_)
         | Rule::FtpUploadEnd(_)
         | Rule::FtpAscii(_) => Vec::new(),
     }

@@ -1,14 +1,15 @@
 //! Finds a user's files that match an automation and have no job, for `automation run` and after a node's death.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use flotilla_model::command::{FileReport, FileStep};
 use flotilla_model::event::Detail;
 use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{
-    Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, JobState, Loss, Mount, PendingFile, Queue, Root,
-    SessionId, State, User, folder_key,
+    Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, GroupSpec, JobState, Loss, Mount, PendingFile,
+    Queue, Root, SessionId, State, UploadMode, User, folder_key,
 };
 use flotilla_vfs::{FileStat, VfsResult, split_side_name};
 
@@ -113,17 +114,13 @@ impl Core {
         }
 
         let trail = FolderTrail::read(&self.services.history(), &state, user, spec.path.as_bytes()).await;
-        let doubts = if self.services.config.in_place {
-            periods_in_doubt(&self.services.history(), &state, user).await
-        } else {
-            Vec::new()
-        };
         let waiting = waiting_jobs(&state, automation, user);
 
         let mut ranked = Vec::new();
         let mut kept = Vec::new();
         for (folder, files) in &found {
             let shared = shared_roots(&state, automation, user, &folder.location);
+            let doubts = self.doubts_of_direct_writers(&state, user, &folder.location).await;
             for (path, file) in files.iter().filter(|(_, file)| file.size >= spec.min_size) {
                 let keeper = unlogged_keeper(&state, automation, folder, path);
                 if let Some(row) = keeper.filter(|row| row.version.size == file.size) {
@@ -172,6 +169,36 @@ impl Core {
         Ok(ExistingFiles { files: ranked.into_iter().map(|(_, file)| file).collect(), kept, is_cut_short })
     }
 
+    /// Returns the periods in which a node's death may have left half a file in a folder, without an event.
+    async fn doubts_of_direct_writers(
+        &self,
+        state: &Arc<State>,
+        user: &User,
+        location: &Root,
+    ) -> Vec<RangeInclusive<i64>> {
+        let place = self.upload_place(self.storage_of(location));
+        let mut writers = vec![user];
+        for other in state.users_near(location).take(MAX_NEIGHBOURS) {
+            if other.username != user.username && state.places_of(other).iter().any(|own| own.overlaps(location)) {
+                writers.push(other);
+            }
+        }
+
+        let mut periods = Vec::new();
+        for writer in writers {
+            let is_direct = place.mode(&writer.rules) == UploadMode::Direct;
+            if place.has_versions || (!is_direct && writer.rules.upload_mode.is_empty()) {
+                continue;
+            }
+
+            // An operator is likely to choose another mode after just such a death.
+            let changed = last_change_seconds(state, writer);
+            let of_writer = periods_in_doubt(&self.services.history(), state, writer).await;
+            periods.extend(of_writer.into_iter().filter(|period| is_direct || changed >= *period.start()));
+        }
+        periods
+    }
+
     fn report_of(&self, user: &User, folder: &UserFolder, path: Vec<u8>, file: &FileStat) -> FileReport {
         let event = FileEvent {
             verb: FileVerb::Upload,
@@ -192,6 +219,13 @@ impl Core {
         };
         FileReport { event, details: vec![Detail::Version(version_of(file, false))], owes_action: false }
     }
+}
+
+/// Returns the Unix time of the last change of a user or one of its groups.
+fn last_change_seconds(state: &State, user: &User) -> i64 {
+    let groups = user.groups.iter().filter_map(|member| state.record::<GroupSpec>(&member.group));
+    let changed_ms = groups.map(|group| group.updated_at).fold(user.updated_at, u64::max);
+    (changed_ms / 1_000).cast_signed()
 }
 
 /// Returns the home and the mounts that hold files below a folder of the user's view, each with the path to search.

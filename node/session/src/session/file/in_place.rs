@@ -233,7 +233,7 @@ impl OpenFile for InPlaceFile {
     async fn abandon(&self) {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
-            let reason = self.state.check().err().unwrap_or_else(|| self.transfer.interruption(&self.mount));
+            let reason = self.state.check().err().unwrap_or_else(|| self.transfer.interruption(&self.mount, ""));
             let counts_as_close = self.state.check().is_ok() && self.stored.is_as_synced().await;
             let _ = self.end(if counts_as_close { Ok(()) } else { Err(reason) }).await;
         }

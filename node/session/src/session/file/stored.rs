@@ -100,6 +100,8 @@ impl StoredFile {
         let length = data.len() as u64;
 
         if length > 0 {
+            // A download of a replaced file may still run, and must not get the bytes of a refused write.
+            self.check_not_replaced(mount, change).await?;
             if let Position::At(offset) = position {
                 mount.keep_before_edit(change, &self.path(), offset, Loss::Edit).await?;
             }
@@ -164,8 +166,7 @@ impl StoredFile {
         self.is_removed.store(is_removed, Ordering::Release);
 
         // A synchronous hook runs before the file is closed. If it locks the file, it would wait for the mark.
-        let is_hooked = mount.config().actions.as_ref().is_some_and(|actions| actions.sync.contains("upload"));
-        if is_hooked && self.is_writable() {
+        if mount.config().has_sync_upload_hook() && self.is_writable() {
             self.file.unmark_writer().await;
         }
     }

@@ -9,8 +9,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::event::Detail;
-use flotilla_model::level::RESUMED_DOWNLOADS;
-use flotilla_model::{ByteRanges, FileEvent, FileStatus, FileVerb, SentBytes};
+use flotilla_model::level::{RESUMED_DOWNLOADS, RESUMED_UPLOADS};
+use flotilla_model::{ByteRanges, FileEvent, FileStatus, FileVerb, NotedUpload, SentBytes};
 use flotilla_vfs::{File, FileStat, NoGuard};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -19,6 +19,7 @@ use super::sent::UnreportedDownload;
 use crate::connection::gate::EndReason;
 use crate::files::FileError;
 use crate::files::path::VPath;
+use crate::rules::wall_time;
 use crate::session::RequestSource;
 use crate::session::mount::{Mount, ReadOnly};
 
@@ -54,6 +55,8 @@ pub(crate) struct Transfer {
     /// The file in the upload's place, if a hook has rewritten it, or a store has for attributes that came late.
     pub rewritten_as: OnceLock<FileStat>,
     pub checksum: OnceLock<[u8; 32]>,
+    /// The detail about the part that the upload continues.
+    resumed_at: Mutex<Option<Detail>>,
 }
 
 impl Transfer {
@@ -77,11 +80,25 @@ impl Transfer {
             skips_hook: AtomicBool::new(false),
             rewritten_as: OnceLock::new(),
             checksum: OnceLock::new(),
+            resumed_at: Mutex::default(),
         }
     }
 
     pub fn editing(self, is_edit: bool) -> Self {
         Transfer { is_edit: is_edit.into(), ..self }
+    }
+
+    pub fn resuming(self, part: Option<&NotedUpload>) -> Self {
+        let detail = part.map(|part| Detail::ResumedAt {
+            offset: part.length,
+            part_age_seconds: wall_time().0.saturating_sub(part.modified.0) / 1_000,
+        });
+        Transfer { resumed_at: detail.into(), ..self }
+    }
+
+    /// Records that the client has sent the file from its start after all.
+    pub fn forget_resume(&self) {
+        *self.resumed_at.lock() = None;
     }
 
     /// Records that the upload's bytes went into a file that was stored before.
@@ -163,11 +180,12 @@ impl Transfer {
         self.interruption.get_or_init(|| reason.to_owned());
     }
 
-    /// Returns the reason why the handle ends without a CLOSE, if no write has failed.
-    pub fn interruption(&self, mount: &Mount) -> FileError {
+    /// Returns the reason why the handle ends without a CLOSE, if no write has failed. `remark` is added if no
+    /// cause is known.
+    pub fn interruption(&self, mount: &Mount, remark: &str) -> FileError {
         match (mount.session.connection().gate().check(), self.interruption.get()) {
             (Ok(()) | Err(EndReason::Other(_)), Some(reason)) => FileError::Invalid(reason.clone()),
-            (Ok(()) | Err(EndReason::Other(_)), None) => FileError::SessionOver("ended without CLOSE".into()),
+            (Ok(()) | Err(EndReason::Other(_)), None) => FileError::SessionOver(format!("ended without CLOSE{remark}")),
             (Err(forced), _) => FileError::SessionOver(forced.to_string()),
         }
     }
@@ -319,6 +337,9 @@ impl Transfer {
             let is_readable = mount.session.state().feature_level() >= flotilla_model::level::PORTAL;
             details.extend(self.checksum.get().copied().filter(|_| is_readable).map(Detail::Sha256));
         }
+        details
+            .extend(self.resumed_at.lock().take().filter(|_| mount.session.state().feature_level() >= RESUMED_UPLOADS));
+
         let reported = if self.skips_hook.load(Ordering::Relaxed) {
             mount.session.record(event, details).await
         } else {

@@ -14,7 +14,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::upload::UNLINKED;
 use super::{Transfer, Upload};
 use crate::files::{FileError, OpenFile, OpenFlags};
-use crate::session::mount::Mount;
+use crate::session::mount::{AppendTurn, Mount};
 
 pub(crate) struct UploadHandle {
     mount: Mount,
@@ -25,6 +25,7 @@ pub(crate) struct UploadHandle {
     transfer: Transfer,
     /// The last new size that the client gave a stored file. It is reported at CLOSE, when it takes effect.
     truncated_to: Mutex<Option<u64>>,
+    pub append_turn: Mutex<Option<AppendTurn>>,
     _handle: OwnedSemaphorePermit,
 }
 
@@ -47,6 +48,7 @@ impl UploadHandle {
             closed: AtomicBool::new(false),
             transfer,
             truncated_to: Mutex::default(),
+            append_turn: Mutex::default(),
             _handle: handle,
         });
         mount.session.note_open(number, open.clone());
@@ -126,11 +128,32 @@ impl UploadHandle {
         if let Some(digest) = self.upload.checksum().filter(|_| self.upload.staged().is_published()) {
             self.transfer.checksum.get_or_init(|| digest);
         }
+        if self.upload.is_written_from_start() {
+            self.transfer.forget_resume();
+        }
         let ended = self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await;
 
         // The client may remove or replace the file next, and a second link would cost it the credit.
         self.upload.staged().close_published().await;
+
+        let turn = self.append_turn.lock().take();
+        if let Some(turn) = turn {
+            turn.end().await;
+        }
         ended.and(reported)
+    }
+
+    /// Returns what the history adds if the client leaves without CLOSE. A logout and a cut often look alike.
+    fn unclosed_remark(&self) -> &'static str {
+        if !self.flags.write {
+            ""
+        } else if self.upload.is_stored() {
+            ": the client logged out or was cut off, and the file has what arrived"
+        } else if self.mount.upload_place().direct_obstacle().is_some() {
+            ": the client logged out or was cut off. It must close its files, because upload_mode direct cannot work here"
+        } else {
+            ": the client logged out or was cut off. If it never closes its files, set the user's upload_mode to direct"
+        }
     }
 
     /// Returns whether the handle's end is reported as an upload. Of several handles, the one whose CLOSE stores new
@@ -285,7 +308,7 @@ impl OpenFile for UploadHandle {
                 return;
             }
 
-            let reason = failure.unwrap_or_else(|| self.transfer.interruption(&self.mount));
+            let reason = failure.unwrap_or_else(|| self.transfer.interruption(&self.mount, self.unclosed_remark()));
             if self.flags.write {
                 self.upload.abandon(&self.mount).await;
             }

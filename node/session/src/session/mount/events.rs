@@ -68,7 +68,7 @@ impl Mount {
     pub(crate) fn reviews_uploads(&self) -> bool {
         let config = self.config();
         let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;
-        config.reviews_uploads && can_show && (!config.in_place || self.root.has_versions())
+        config.reviews_uploads && can_show && self.upload_mode() != flotilla_model::UploadMode::Direct
     }
 
     /// Returns the size of the stored file at `path`, if it can be found.

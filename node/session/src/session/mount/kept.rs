@@ -9,6 +9,10 @@ use super::shown::ShownSize;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, Replacement, ShownStat, StatView, VPath};
 
+/// The Unix time of a part at a free name. With a recent time, `rclone --update` would skip its upload. The time is in
+/// 1970 in every zone.
+const PART_TIME_SECONDS: i64 = 24 * 3_600;
+
 /// An answer to a client, and the size that the session must remember of it.
 type Answer = (ShownStat, Option<ShownSize>);
 
@@ -17,11 +21,10 @@ fn interrupted(length: u64) -> FileError {
     FileError::Invalid(format!("this is an interrupted upload, {length} bytes so far: resume it or remove it"))
 }
 
-/// Returns the attributes of an upload of which `length` bytes are kept. It gets the owner of `like`.
-fn part_stat(noted: &NotedUpload, length: u64, like: FileStat) -> ShownStat {
-    let (time, inode) = (((noted.modified.0 / 1_000).cast_signed(), 0), InodeName::default());
-    let kind = FileKind::File;
-    FileStat { kind, size: length, mode: 0o100_600, atime: time, mtime: time, links: 1, inode, ..like }.into()
+/// Returns the attributes of an upload of which `length` bytes are kept. It gets the owner and the times of `like`.
+fn part_stat(length: u64, like: FileStat) -> ShownStat {
+    FileStat { kind: FileKind::File, size: length, mode: 0o100_600, links: 1, inode: InodeName::default(), ..like }
+        .into()
 }
 
 impl Mount {
@@ -54,7 +57,11 @@ impl Mount {
     ) -> Result<Option<Answer>, FileError> {
         let Some(length) = self.kept_length(noted).filter(|length| *length > 0) else { return Ok(None) };
         let folder = self.root.stat(path.parent().as_bytes(), true, &work.guard).await;
-        let stat = part_stat(noted, length, folder.map_err(|error| self.failure(error))?);
+        let folder = folder.map_err(|error| self.failure(error))?;
+
+        // The portal lists a part as an interrupted upload, and not as a file.
+        let seconds = if self.session.is_http() { (noted.modified.0 / 1_000).cast_signed() } else { PART_TIME_SECONDS };
+        let stat = part_stat(length, FileStat { atime: (seconds, 0), mtime: (seconds, 0), ..folder });
         Ok(Some((stat, Some(ShownSize::of_draft(noted, length)))))
     }
 
@@ -75,16 +82,12 @@ impl Mount {
                 (stored.into(), of_stored)
             }
             // These clients download until the data ends, so a wrong size does not cut their copy short.
-            (StatView::ResumeListing, kept) => {
-                (part_stat(noted, kept.unwrap_or(0), stored), of_part(kept.unwrap_or(0)))
-            }
+            (StatView::ResumeListing, kept) => (part_stat(kept.unwrap_or(0), stored), of_part(kept.unwrap_or(0))),
             (StatView::SftpStat, None) => (stored.into(), of_stored),
             (StatView::SftpStat, Some(0)) => (without_size(stored, Replacement::Ended), of_part(0)),
             (StatView::FtpSize, None) if is_running => (without_size(stored, Replacement::Running), None),
             (StatView::FtpSize, None | Some(0)) => (without_size(stored, Replacement::Ended), None),
-            (StatView::SftpStat | StatView::FtpSize, Some(length)) => {
-                (part_stat(noted, length, stored), of_part(length))
-            }
+            (StatView::SftpStat | StatView::FtpSize, Some(length)) => (part_stat(length, stored), of_part(length)),
         }
     }
 
@@ -113,7 +116,11 @@ impl Mount {
     ) -> Result<ShownStat, FileError> {
         let target = if view == StatView::Stored { None } else { self.followed_target(work, path).await? };
         let Some(target) = target else { return stat.await.map(ShownStat::from) };
-        let answer = match (self.current_notes(|at| at.covers(&target)).await.pop(), stat.await) {
+        let noted = match view {
+            StatView::SftpStat | StatView::FtpSize => self.note_for_resume(&target).await,
+            _ => self.current_notes(|at| at.covers(&target)).await.pop(),
+        };
+        let answer = match (noted, stat.await) {
             (_, Ok(other)) if other.kind != FileKind::File => return Ok(other.into()),
             (Some(noted), Ok(stored)) => Some(self.show_replaced(path, &noted, stored, view)),
             (Some(noted), Err(FileError::NotFound)) => self.show_at_free_name(work, path, &noted).await?,

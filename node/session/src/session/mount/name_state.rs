@@ -1,7 +1,7 @@
 //! Collects what [`flotilla_drafts::decide`] needs to know of a name (protocol rule 11.5).
 
 use flotilla_drafts::{Draft, Flags, LastSize, NameState, Refusal, Start, decide};
-use flotilla_model::{NotedUpload, Permission, SecretDigest, UploadTarget};
+use flotilla_model::{NotedUpload, Permission, SecretDigest, UploadMode, UploadTarget};
 use flotilla_vfs::{FileStat, VfsError};
 
 use super::Mount;
@@ -68,7 +68,7 @@ impl Mount {
         }
 
         found.state.stored = found.stored.as_ref().map(|stored| stored.size);
-        found.state.uploads_in_place = self.config().in_place && !self.root.has_versions();
+        found.state.uploads_in_place = self.upload_mode() == UploadMode::Direct;
         Ok(found)
     }
 
@@ -82,7 +82,7 @@ impl Mount {
 
         found.target = self.followed_target(work, path).await?;
         let Some(target) = &found.target else { return Ok(()) };
-        let noted = self.current_notes(|at| at.covers(target)).await.pop();
+        let noted = self.note_for_resume(target).await;
 
         // Another session may have finished its upload during the search for notes.
         found.stored = self.stored_at(work, path, true).await?;
@@ -177,5 +177,8 @@ impl Mount {
 }
 
 fn being_replaced() -> FileError {
-    FileError::Invalid("an interrupted upload is replacing this file: finish that upload first".into())
+    FileError::Invalid(
+        "an upload over this file was interrupted or has stalled: let it finish, upload the file again, or remove it"
+            .into(),
+    )
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use flotilla_model::command::NoteStep;
-use flotilla_model::{Amount, NotedUpload, ReplacedFile, State, UploadTarget};
+use flotilla_model::{Amount, NotedUpload, ReplacedFile, State, UploadOrigin, UploadTarget};
 use flotilla_vfs::{FileStat, InodeName, Parts, VfsError};
 
 use super::Mount;
@@ -30,7 +30,8 @@ impl Mount {
 
     pub(crate) fn own_notes(&self, state: &State, is_meant: impl Fn(&NotedUpload) -> bool) -> Vec<NotedUpload> {
         let is_own = |noted: &&NotedUpload| {
-            noted.incarnation == self.session.incarnation && noted.username == self.session.username
+            let is_draft = noted.origin != UploadOrigin::AppendQueue;
+            is_draft && noted.incarnation == self.session.incarnation && noted.username == self.session.username
         };
         state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| is_meant(noted)).cloned().collect()
     }
@@ -38,30 +39,6 @@ impl Mount {
     /// Returns whether this session's protocol knows of a draft. The portal's drafts exist only for their tag.
     pub(crate) fn sees(&self, noted: &NotedUpload) -> bool {
         noted.tag().is_some() == self.session.is_http()
-    }
-
-    /// Returns the unexpired records of the user's unfinished uploads whose target matches `at`, oldest first. If an
-    /// uploading session's client is dead, first waits for that session to end.
-    pub(super) async fn current_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
-        let notes = |state: &State| {
-            self.own_notes(state, |noted| {
-                at(&noted.target) && self.sees(noted) && !state.is_expired(self.account_id, noted)
-            })
-        };
-
-        let mut are_writers_alive = true;
-        if notes(&self.session.state()).iter().any(|noted| noted.writer != Some(self.session.id)) {
-            // Another node may have just ended a note. Without a quorum the note counts, which is the safe side.
-            let _ = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
-            let writers = |state: &State| notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect();
-            are_writers_alive = self.session.await_dead_sessions(writers).await;
-        }
-
-        // Only an overlay runs with a failed note. It blocks nothing yet, so that others can write beside it.
-        let state = self.session.state();
-        let mut current = notes(&state);
-        current.retain(|noted| !(are_writers_alive && noted.has_failed() && state.living_writer(noted).is_some()));
-        current
     }
 
     /// Returns the folder and name that an upload to `path` would write, following a final symlink. Returns `None` if

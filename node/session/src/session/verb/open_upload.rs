@@ -88,7 +88,9 @@ pub(super) async fn begin(
     } else if is_staged && !only_appends {
         mount.plan_checkpoints(&upload);
     }
-    Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, rights.reached()), flags, handle))
+
+    let transfer = Transfer::new(path, rights.reached()).resuming(part);
+    Ok(UploadHandle::open(mount.clone(), upload, transfer, flags, handle))
 }
 
 /// Gives an upload its name before its first write. The mark keeps others from taking the file away from its writer

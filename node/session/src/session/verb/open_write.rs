@@ -18,7 +18,7 @@ use crate::ledger::Charge;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::file::{InPlaceFile, Transfer};
-use crate::session::mount::{Change, Mount, settle};
+use crate::session::mount::{AppendTurn, Change, Mount, settle};
 
 pub(super) async fn run(
     mount: &Mount,
@@ -30,6 +30,7 @@ pub(super) async fn run(
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
+    let turn = if flags.append { Box::pin(append_turn(mount, work, &path, flags)).await? } else { None };
     let change = mount.begin_change(work).await?;
     while let Some(upload) = mount.find_upload(work, &path).await? {
         if flags.create && flags.exclusive {
@@ -50,6 +51,9 @@ pub(super) async fn run(
 
     let found = mount.find_for_writing(work, &path, flags, stored).await?;
     let action = decide(flags.into(), found.state, flags.start())?;
+    if let Some(turn) = turn.as_ref().filter(|_| action != Action::Continue) {
+        turn.check_size(found.state.stored)?;
+    }
     let kind = kind.or(found.stored.as_ref().map(|_| ExistingKind::File));
     let rights = authorize(mount, work, &path, flags.read && (kind.is_some() || action == Action::Continue), kind)?;
     mount.forget_size(&found);
@@ -73,7 +77,26 @@ pub(super) async fn run(
             opened => opened?,
         },
     };
+    if let Opened::Upload(handle) = &opened {
+        *handle.append_turn.lock() = turn;
+    }
     Ok(first_change::watch(mount, opened, flags, found.state))
+}
+
+/// Waits for the other appends to the file, if this one begins a new version of it.
+async fn append_turn(
+    mount: &Mount,
+    work: &Work,
+    path: &VPath,
+    flags: OpenFlags,
+) -> Result<Option<AppendTurn>, FileError> {
+    if flags.truncate || flags.exclusive || mount.edits_in_place() || mount.find_upload(work, path).await?.is_some() {
+        return Ok(None);
+    }
+
+    // A user who may not write here must not delay those who may.
+    RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
+    mount.await_append_turn(work, path).await
 }
 
 fn may_become_overlay(flags: OpenFlags, name: NameState) -> bool {

@@ -38,7 +38,13 @@ async fn with_permission(
     }
     let found =
         async { mount.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| mount.failure(error)) };
-    mount.show(&work, &path, view, found).await
+    let shown = mount.show(&work, &path, view, found).await;
+
+    if view == StatView::SftpStat {
+        let sized = shown.as_ref().ok().filter(|shown| shown.size_withheld.is_none());
+        *mount.last_stat.lock() = sized.map(|shown| (path, shown.stat.size));
+    }
+    shown
 }
 
 impl Session {

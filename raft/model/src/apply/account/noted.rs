@@ -101,9 +101,8 @@ fn begin(
     if !evict_if_full(update) || file.len().max(target.name.len()) > keep_ms.map_or(MAX_NAME, |_| MAX_KEY) {
         return Err(AccountRefusal::TooLarge);
     }
-    if keep_ms.is_none()
-        && update.uploads.noted.iter().any(|noted| noted.target == *target && noted.username == session.username)
-    {
+    let mut drafts = update.uploads.noted.iter().filter(|noted| noted.origin != UploadOrigin::AppendQueue);
+    if keep_ms.is_none() && drafts.any(|noted| noted.target == *target && noted.username == session.username) {
         return Err(AccountRefusal::UploadTaken);
     }
     update.uploads.noted.push(NotedUpload {

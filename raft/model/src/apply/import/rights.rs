@@ -198,6 +198,7 @@ fn revoke_rule(own: &mut Rules, last: &Rules, now: &Rule) -> bool {
         | Rule::TotalDownloadBandwidth(_)
         | Rule::Retention(_)
         | Rule::ExternalAuthCacheSeconds(_)
+        | Rule::UploadMode(_)
         | Rule::FtpUploadEnd(_)
         | Rule::FtpAscii(_) => false,
     }

@@ -27,6 +27,7 @@ pub(in crate::apply) fn rules(rules: &Rules) -> CheckResult {
     access_times(&rules.access_times)?;
     list("two_factor_protocols", &rules.two_factor_protocols, 16, 64)?;
     text("checked_by", &rules.checked_by, 0, 255)?;
+    one_of("upload_mode", &rules.upload_mode, &crate::UploadMode::ALL.map(crate::UploadMode::name))?;
     one_of("ftp_upload_end", &rules.ftp_upload_end, &crate::FTP_UPLOAD_ENDS)?;
     one_of("ftp_ascii", &rules.ftp_ascii, &crate::FTP_ASCII_MODES)?;
     list("ftp_data_addresses", &rules.ftp_data_addresses, MAX_ENTRIES, 64)?;

@@ -77,6 +77,10 @@ impl Upload {
         self.naming.lock().is_written_from_start = true;
     }
 
+    pub fn is_written_from_start(&self) -> bool {
+        self.naming.lock().is_written_from_start
+    }
+
     fn resumes_at_free_name(&self) -> bool {
         let naming = self.naming.lock();
         let has_part = self.min_size.load(Ordering::Acquire) > 0;

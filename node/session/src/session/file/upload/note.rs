@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flotilla_model::Amount;
 use flotilla_model::command::NoteStep;
 use flotilla_model::level::NOTE_ORIGINS;
+use flotilla_model::{Amount, UploadMode};
 use tokio::time::sleep;
 
 use super::Upload;
@@ -122,7 +122,7 @@ impl Upload {
     }
 
     fn can_have_part(&self, mount: &Mount) -> bool {
-        mount.parts().is_ok() && !mount.config().keep.is_zero() && !self.room.has_borrowed()
+        mount.parts().is_ok() && mount.keeps_parts() && !self.room.has_borrowed()
     }
 
     /// Returns whether a note can tell a later file from the upload's own. The portal's drafts block nothing.
@@ -183,7 +183,7 @@ impl Upload {
 
     pub(super) async fn may_be_kept(&self, mount: &Mount) -> bool {
         let is_noted = *self.note.lock().await == NoteState::Confirmed;
-        let is_wanted = !mount.config().keep.is_zero() && self.length_to_keep() > 0;
+        let is_wanted = mount.keeps_parts() && self.length_to_keep() > 0;
         is_noted
             && is_wanted
             && (self.state.check().is_ok() || self.state.is_storage_at_fault())
@@ -223,12 +223,18 @@ impl Upload {
 }
 
 impl Mount {
+    fn keeps_parts(&self) -> bool {
+        self.resumes_parts() && !self.config().keep.is_zero()
+    }
+
     pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, FileError> {
         self.note(file, NoteStep::Synced { length, keep_ms: self.note_lifetime_ms(), is_over }).await
     }
 
     pub(super) fn note_lifetime_ms(&self) -> u64 {
-        let lifetime = Some(self.config().keep).filter(|keep| !keep.is_zero()).unwrap_or(NOTE_LIFETIME);
+        let keep = self.config().keep;
+        let keeps_by_default = !keep.is_zero() && self.config().upload_mode == UploadMode::Resumable;
+        let lifetime = if keeps_by_default || self.keeps_parts() { keep } else { NOTE_LIFETIME };
         u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
     }
 }

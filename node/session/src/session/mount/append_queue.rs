@@ -1,0 +1,105 @@
+//! Lets the appends to one file run in turn, where each writes a new version (protocol rule 13.6).
+//!
+//! Of two such appends at once, the later CLOSE would fail. curl and paramiko ignore that, and lose their record.
+
+use std::time::Duration;
+
+use flotilla_model::command::NoteStep;
+use flotilla_model::level::APPEND_QUEUES;
+use flotilla_model::{State, UploadOrigin, UploadTarget};
+use flotilla_vfs::VfsError;
+use tokio::time::timeout;
+
+use super::Mount;
+use crate::session::Work;
+use crate::{FileError, VPath};
+
+/// The longest wait for a turn. Many clients give a request up after 30 s.
+const MAX_WAIT: Duration = Duration::from_secs(20);
+
+/// A place in a file's queue. Dropping it lets the next append begin.
+pub(crate) struct AppendTurn {
+    mount: Mount,
+    /// The name of the place's note. It is empty once that has ended.
+    note_name: String,
+    /// The size that the client was given, if it then had to wait.
+    size_before_wait: Option<u64>,
+}
+
+impl Mount {
+    /// Waits until the account's earlier appends to `path` have ended. Returns `None` if there can be no queue.
+    pub(crate) async fn await_append_turn(&self, work: &Work, path: &VPath) -> Result<Option<AppendTurn>, FileError> {
+        if self.session.state().feature_level() < APPEND_QUEUES {
+            return Ok(None);
+        }
+
+        let real_path = if self.root.has_objects() { None } else { self.real_path(work, path).await.ok() };
+        let Some(target) = self.target_at(work, real_path.as_ref().unwrap_or(path)).await? else { return Ok(None) };
+
+        let note_name = format!("append:{}:{}", self.session.id, self.session.next_handle());
+        let mut turn = AppendTurn { mount: self.clone(), note_name, size_before_wait: None };
+        let step = NoteStep::WithOrigin { target: target.clone(), keep_ms: Some(0), origin: UploadOrigin::AppendQueue };
+        if !self.note(&turn.note_name, step).await? {
+            return Err(FileError::Invalid("too many files are being written here: try again".into()));
+        }
+
+        let last_stat = self.last_stat.lock().take().filter(|(asked, _)| asked == path);
+        if !turn.is_first(&self.session.state(), &target) {
+            turn.size_before_wait = last_stat.map(|(_, size)| size);
+        }
+
+        timeout(MAX_WAIT, turn.await_first_place(&target)).await.map_err(|_| VfsError::BeingWritten)??;
+        Ok(Some(turn))
+    }
+}
+
+impl AppendTurn {
+    /// Fails if the client may resume from a size that an earlier append has outdated. Its tail would come twice.
+    pub fn check_size(&self, stored: Option<u64>) -> Result<(), FileError> {
+        if self.size_before_wait.is_some_and(|size| Some(size) != stored) {
+            return Err(FileError::Invalid("another upload has changed the file: ask for its size again".into()));
+        }
+        Ok(())
+    }
+
+    /// Like dropping it, but returns only once the queue has moved on.
+    pub async fn end(mut self) {
+        let _ = self.mount.note(&self.note_name, NoteStep::Forget).await;
+        self.note_name.clear();
+    }
+
+    fn is_first(&self, state: &State, target: &UploadTarget) -> bool {
+        state.first_append(self.mount.account_id, target).is_some_and(|noted| noted.file == self.note_name)
+    }
+
+    async fn await_first_place(&self, target: &UploadTarget) -> Result<(), FileError> {
+        let session = &self.mount.session;
+        let first_writer = |state: &State| state.first_append(self.mount.account_id, target)?.writer;
+
+        while !self.is_first(&session.state(), target) {
+            // The append ahead may be this client's own, on a line that has broken.
+            session.await_dead_sessions(|state| Vec::from_iter(first_writer(state))).await;
+            session.await_state(|state| self.is_first(state, target)).await;
+            session.check()?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for AppendTurn {
+    fn drop(&mut self) {
+        if self.note_name.is_empty() {
+            return;
+        }
+
+        let mount = self.mount.clone();
+        let note_name = std::mem::take(&mut self.note_name);
+
+        // The job keeps the session open in the log. An error means that the lease has ended, and the turn with it.
+        let job = mount.session.connection.job();
+        tokio::spawn(async move {
+            let _ = mount.note(&note_name, NoteStep::Forget).await;
+            drop(job);
+        });
+    }
+}
