@@ -7,7 +7,7 @@ CARGO ?= cargo
 .PHONY: suite-programs bench-programs gate-programs gate-needs gate-pytest test-gate test-boot lint-console
 .PHONY: test-console screenshot test-stores lint-java test-ftp test-uploads test-accounts test-clients test-shares
 .PHONY: bench-stores ssh-audit suites join-million import-million bench jepsen jepsen-smoke test-long soak mutants sim
-.PHONY: sim-program sim-gate sim-replay sim-mutants
+.PHONY: sim-program sim-gate sim-replay sim-mutants test-jobs
 
 MAIN_TARGETS = dev test verify check fix book audit dist
 help:            ## this text
@@ -192,6 +192,9 @@ test-ftp: test-needs lint-java test-programs ## FTP and FTPS with curl, lftp and
 test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and kills, compared with OpenSSH and vsftpd (under two minutes)
 	jepsen/pytest.sh uploads $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
+test-jobs: test-needs test-programs ## partners' jobs with real programs and faults, judged by exit codes and files, beside sshd (two minutes)
+	jepsen/pytest.sh jobs $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist worksteal $(ARGS)
+
 SUITES ?= accounts automations folders imports logins portal rules
 test-accounts: test-needs test-programs ## users, automations, folders, imports, logins, the portal and rules, with real clients and servers (SUITES=portal: one of them)
 	jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
@@ -264,7 +267,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds o
 	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/) | $(LONG_TESTS)'
 	$(NEXTEST) --profile models --filterset '$(LARGE_MODELS)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
-	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads ARGS=
+	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads test-jobs ARGS=
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 

@@ -35,6 +35,10 @@ case $suites in
     install_vsftpd
     options+=(--reruns 0 --timeout 900 --maxfail 4)
     ;;
+  jobs)
+    install_stores
+    options+=(--reruns 0 --timeout 1800 -rfEsP)
+    ;;
   clients)
     # These tests change the machine's accounts and addresses.
     wrapper=(unshare --mount --net)

@@ -1,0 +1,90 @@
+"""Runs partners' jobs with real programs, and judges them by their exit codes and the files that arrive."""
+
+import os
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from exceptions import KNOWN_FAULTS, MODES, explanations
+from outcome import HALF_FILE, WRONG_SUCCESS
+from play import play_all
+from programs import JOBS
+from scenarios import Scenario, scenario_of
+
+FIRST_SEED = int(os.environ.get("FLOTILLA_SEED", "1"))
+SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FLOTILLA_SEEDS", len(JOBS))))
+
+
+def assert_none(outcomes):
+    if text := "\n".join(map(str, outcomes)):
+        pytest.fail(text, pytrace=False)
+
+
+def assert_stored(outcomes):
+    assert_none(one for one in outcomes if one.faults() or one.runs[-1].code != 0)
+
+
+def is_stuck(outcome):
+    """Whether a job that sends whole files has failed to the end. A server that refuses all has no wrong success."""
+    return outcome.scenario.job.task in ["put", "temporary"] and all(run.code != 0 for run in outcome.runs)
+
+
+@pytest.mark.parametrize("mode", [*MODES, "sshd"])
+def test_seeded_jobs_have_only_the_known_faults(site_for, mode):
+    outcomes = play_all(site_for(mode), [scenario_of(seed) for seed in SEEDS])
+
+    counts = Counter(kind for one in outcomes for kind, _ in one.faults())
+    print(f"{mode}: {len(outcomes)} jobs, {counts[WRONG_SUCCESS]} wrong successes, {counts[HALF_FILE]} half files")
+    for row, count in Counter(known.row() for one in outcomes for known in explanations(one) if known).items():
+        print(f"{count:5} {row}")
+    assert_none(one for one in outcomes if None in explanations(one) or is_stuck(one))
+
+
+def test_whole_joins_no_new_export_to_an_interrupted_one(site_for):
+    scenarios = [
+        Scenario(name, trouble="break", is_emptied=True, new_export=size)
+        for name in ["curl resume", "paramiko resume"]
+        for size in ["shorter", "longer"]
+    ]
+
+    assert_stored(play_all(site_for("whole"), scenarios))
+
+
+def test_direct_stores_a_file_that_is_never_closed(site_for):
+    assert_stored(
+        play_all(site_for("direct"), [Scenario("paramiko unclosed", old_file=size) for size in ["", "equal"]])
+    )
+
+
+def test_a_retry_after_a_silent_loss_stores_its_file_or_fails(site_for):
+    scenarios = [
+        Scenario(name, old_file=size, trouble="silence")
+        for name in ["scp reput", "sftp reput", "lftp put"]
+        for size in ["shorter", "equal"]
+    ]
+
+    outcomes = play_all(site_for("resumable"), scenarios)
+
+    failed_retries = [one for one in outcomes if one.scenario.name == "lftp put" and one.runs[0].code != 0]
+    assert_none(one for one in outcomes if one.faults() or one in failed_retries)
+    assert_stored(one for one in outcomes if one.scenario.name == "sftp reput")
+
+
+@pytest.mark.parametrize("storage", ["encrypted", "s3"])
+def test_overlapping_appends_lose_no_record(request, cluster, storage):
+    store = cluster.vault if storage == "encrypted" else request.getfixturevalue(storage)
+    scenarios = [
+        Scenario(name, old_file=size, trouble="overlap", moment="close")
+        for name in ["curl append", "paramiko append"]
+        for size in ["", "shorter"]
+    ]
+
+    assert_stored(play_all(cluster.site("whole", store), scenarios))
+
+
+def test_the_manual_lists_the_known_faults():
+    lines = (Path(__file__).parents[2] / "docs/limits.md").read_text().splitlines()
+
+    rows = [line for line in lines if line.startswith((f"| {WRONG_SUCCESS} |", f"| {HALF_FILE} |"))]
+
+    assert rows == [known.row() for known in KNOWN_FAULTS]
