@@ -329,8 +329,11 @@ impl Cluster for Handle {
     async fn has_stalled(&self, session: SessionId) -> bool {
         const DEADLINE: Duration = Duration::from_secs(8);
 
-        let answer = self.send_manage(session.node, ManageRequest::HasStalled(session), DEADLINE).await;
-        matches!(answer, Ok(ManageResponse::HasStalled(true)))
+        match self.send_manage(session.node, ManageRequest::HasStalled(session), DEADLINE).await {
+            Ok(ManageResponse::HasStalled(has_stalled)) => has_stalled,
+            // Below this level the node may just not know the question.
+            _ => self.state().feature_level() >= flotilla_model::level::UPLOAD_MODES,
+        }
     }
 
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {

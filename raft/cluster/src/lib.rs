@@ -309,8 +309,8 @@ pub trait Cluster: Send + Sync + 'static {
     /// is unreachable.
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>>;
 
-    /// Calls [`NodeCallbacks::has_stalled`] on the session's node. Returns `false` if that node times out, is
-    /// unreachable or runs an older version.
+    /// Calls [`NodeCallbacks::has_stalled`] on the session's node. Without an answer the client counts as stalled,
+    /// unless that node may run an older version.
     async fn has_stalled(&self, _session: SessionId) -> bool {
         false
     }

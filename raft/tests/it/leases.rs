@@ -122,6 +122,23 @@ async fn a_node_is_asked_about_its_sessions() {
     assert_eq!(answers, Some(vec![flotilla_cluster::ProbeAnswer::Alive]));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_counts_as_stalled_if_its_node_does_not_answer() {
+    let bed = Testbed::new(3);
+    let mut nodes = bed.start_all().await;
+    let first = leader(&nodes).await;
+    let other = (first + 1) % 3;
+    let asker = nodes[first].handle.clone();
+    until(&nodes[first], |state| state.feature_level() >= flotilla_model::level::UPLOAD_MODES).await;
+
+    let session = flotilla_model::SessionId { node: nodes[other].handle.node(), epoch: Epoch(9), number: 1 };
+    nodes[other].handle.set_callbacks(Arc::new(Recorder::default()));
+    assert!(!asker.has_stalled(session).await);
+
+    nodes[other].kill();
+    assert!(asker.has_stalled(session).await);
+}
+
 /// A clock that runs at `per_mille` thousandths of the system clock's speed.
 struct Skewed {
     began: Clocks,
