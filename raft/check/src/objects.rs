@@ -19,6 +19,8 @@ pub enum Variant {
     CreditsWithoutAnswer,
     /// A PUT is repeated without a second charge.
     RepeatsPut,
+    /// The second charge of a repeated PUT becomes usage at once, instead of being held to the end.
+    SettlesBeforeRepeat,
     ScansAtOnce,
 }
 
@@ -55,6 +57,8 @@ struct Node {
     looked_after_scan: bool,
     holds: i8,
     has_repeated: bool,
+    /// Whether the request that the node has repeated may still arrive.
+    has_late_request: bool,
     /// Whether the usage scan must wait while this node's request to the object store is in flight. It is set if the
     /// node had already timed out or received its response when the scan began.
     is_awaited: bool,
@@ -81,6 +85,8 @@ const COMMITTED: usize = 4;
 pub enum Step {
     StatAndSend(usize),
     Arrive(usize),
+    ArriveLate(usize),
+    Repeat(usize),
     ReceiveReply(usize),
     GiveUp(usize),
     Scan,
@@ -120,29 +126,54 @@ impl ObjectsModel {
         Some(())
     }
 
+    /// Looks at the key again and repeats an unanswered PUT or copy. The first one may have arrived, or may do so later.
+    fn repeat(&self, s: &mut ModelState, at: usize) -> Option<()> {
+        let node = &mut s.nodes[at];
+        if !node.stores() || node.request == Request::Unsent || node.is_done || node.has_repeated {
+            return None;
+        }
+
+        node.has_repeated = true;
+        node.has_late_request = node.request == Request::InFlight;
+        node.request = Request::InFlight;
+        node.seen = s.keys[node.key()];
+        match self.variant {
+            Variant::RepeatsPut => {}
+            Variant::SettlesBeforeRepeat => {
+                s.used += 1;
+                s.found += 1;
+            }
+            _ => node.holds += 1,
+        }
+        Some(())
+    }
+
+    fn arrive_late(&self, s: &mut ModelState, at: usize) -> Option<()> {
+        if !std::mem::take(&mut s.nodes[at].has_late_request) {
+            return None;
+        }
+
+        let key = usize::from(s.nodes[at].job != Job::Put);
+        if !self.has_conditions || s.keys[key].is_none() {
+            s.keys[key] = Some(at);
+        }
+        Some(())
+    }
+
     fn end(&self, s: &mut ModelState, at: usize, is_heard: bool) -> Option<()> {
         let node = Some(s.nodes[at]).filter(|node| !node.is_done && node.request != Request::Unsent)?;
         s.nodes[at] = Node { is_done: true, holds: 0, ..node };
         match node.request {
             Request::InFlight if is_heard => return None,
-            Request::Answered(false) if is_heard => return Some(()),
-            _ if !is_heard && self.variant == Variant::RepeatsPut && node.job == Job::Put && !node.has_repeated => {
-                s.nodes[at] = Node { request: Request::InFlight, has_repeated: true, ..node };
-                return Some(());
-            }
-            // The store returned an error of its own. The PUT may still have taken effect.
-            Request::Answered(_) if !is_heard && node.job == Job::Put && !node.has_repeated => {
-                (s.used, s.found) = (s.used + node.holds, s.found + node.holds);
-                s.nodes[at] = Node { request: Request::InFlight, has_repeated: true, ..node };
-                return Some(());
-            }
+            Request::Answered(false) if is_heard && !node.has_repeated => return Some(()),
             _ => (s.used, s.found) = (s.used + node.holds, s.found + node.holds),
         }
-        if is_heard || self.variant == Variant::CreditsWithoutAnswer {
+        if (is_heard && !node.has_repeated) || self.variant == Variant::CreditsWithoutAnswer {
             self.credit(s, node);
         }
         if is_heard && node.job == Job::Rename {
-            s.nodes[at] = Node { job: Job::RemoveSource, request: Request::Unsent, holds: 0, ..node };
+            s.nodes[at] =
+                Node { job: Job::RemoveSource, request: Request::Unsent, holds: 0, has_repeated: false, ..node };
         }
         Some(())
     }
@@ -156,13 +187,15 @@ impl ObjectsModel {
     }
 
     fn scan(&self, s: &mut ModelState) -> Option<()> {
-        let waits = s.nodes.iter().any(|node| node.is_awaited && node.request == Request::InFlight);
+        let waits =
+            s.nodes.iter().any(|node| node.is_awaited && (node.request == Request::InFlight || node.has_late_request));
         match s.scan {
             0 => {
                 s.found = 0;
-                s.nodes
-                    .iter_mut()
-                    .for_each(|node| node.is_awaited = node.is_done && self.variant != Variant::ScansAtOnce);
+                for node in &mut s.nodes {
+                    let has_given_up = node.is_done || (node.job == Job::RemoveSource && node.has_late_request);
+                    node.is_awaited = has_given_up && self.variant != Variant::ScansAtOnce;
+                }
             }
             1 | 2 if !waits => s.found += i8::from(s.keys[2 - s.scan].is_some()),
             3 => s.used = s.found,
@@ -198,6 +231,7 @@ impl Model for ObjectsModel {
             looked_after_scan,
             holds: 0,
             has_repeated,
+            has_late_request: false,
             is_awaited,
         };
         vec![ModelState {
@@ -214,6 +248,7 @@ impl Model for ObjectsModel {
         steps.extend(
             (0..3).flat_map(|at| [Step::StatAndSend(at), Step::Arrive(at), Step::ReceiveReply(at), Step::GiveUp(at)]),
         );
+        steps.extend((0..3).flat_map(|at| [Step::Repeat(at), Step::ArriveLate(at)]));
         steps.push(Step::Scan);
     }
 
@@ -222,6 +257,8 @@ impl Model for ObjectsModel {
         match step {
             Step::StatAndSend(at) => self.send(&mut next, at),
             Step::Arrive(at) => self.arrive(&mut next, at),
+            Step::ArriveLate(at) => self.arrive_late(&mut next, at),
+            Step::Repeat(at) => self.repeat(&mut next, at),
             Step::ReceiveReply(at) => self.end(&mut next, at, true),
             Step::GiveUp(at) => self.end(&mut next, at, false),
             Step::Scan => self.scan(&mut next),

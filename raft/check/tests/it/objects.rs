@@ -21,7 +21,15 @@ fn objects_are_never_under_counted_with_or_without_conditions() {
 
 #[test]
 fn each_rule_of_objects_is_needed() {
-    for variant in [FreeRename, MeasuredAtAnswer, CreditsWithoutNames, CreditsWithoutAnswer, RepeatsPut, ScansAtOnce] {
+    for variant in [
+        FreeRename,
+        MeasuredAtAnswer,
+        CreditsWithoutNames,
+        CreditsWithoutAnswer,
+        RepeatsPut,
+        SettlesBeforeRepeat,
+        ScansAtOnce,
+    ] {
         // Conditions stand in for names here, since all files have one size.
         assert!(search(variant, variant != CreditsWithoutNames).any(|found| found.violation.is_some()), "{variant:?}");
     }
