@@ -6,6 +6,7 @@ mod login;
 mod report;
 mod round;
 mod target;
+mod thorough;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,8 +31,12 @@ pub struct ProbeArgs {
     /// The file with the trusted host keys. Default: ~/.ssh/known_hosts.
     #[arg(long, value_name = "FILE")]
     known_hosts: Option<PathBuf>,
-    /// The time that each step may take.
-    #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=600))]
+    /// Also try a large file and odd names through the first address, and compare their bytes. This proves a new store.
+    #[arg(long)]
+    thorough: bool,
+    /// The time that each step may take. With --thorough the default is 300.
+    #[arg(long, value_name = "SECONDS", default_value_t = 15, default_value_if("thorough", "true", "300"))]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=600))]
     timeout: u64,
 }
 
@@ -51,6 +56,10 @@ pub async fn run(arguments: ProbeArgs) -> Result<Report> {
 
     for writer in &clients {
         round::run(writer, &clients, &mut report).await;
+    }
+
+    if arguments.thorough && report.ok {
+        thorough::run(&clients[0], &mut report).await;
     }
 
     for client in clients {
