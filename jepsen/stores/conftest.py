@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from support import servers
 from support.cluster import Cluster, User
-from support.marks import LONG_TAHOE
+from support.marks import LONG_CEPH_S3, LONG_CEPH_SWIFT, LONG_MINIO, LONG_TAHOE, MINIO_AND_CEPH
 
 
 @pytest.fixture(scope="session")
@@ -13,8 +13,20 @@ def swift_as_s3(swift):
     return servers.SwiftAsS3(swift)
 
 
-@pytest.fixture(params=["s3", pytest.param("swift_as_s3", marks=pytest.mark.long), "swift", LONG_TAHOE])
+@pytest.fixture(
+    params=["s3", pytest.param("swift_as_s3", marks=pytest.mark.long), "swift", LONG_TAHOE, *MINIO_AND_CEPH]
+)
 def store(request):
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture(params=["s3", LONG_MINIO, LONG_CEPH_S3])
+def any_s3(request):
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture(params=["swift", LONG_CEPH_SWIFT])
+def any_swift(request):
     return request.getfixturevalue(request.param)
 
 
@@ -24,7 +36,7 @@ def vault(cluster):
     return cluster.vault
 
 
-@pytest.fixture(params=["vault", "s3", "swift", LONG_TAHOE])
+@pytest.fixture(params=["vault", "s3", "swift", LONG_TAHOE, *MINIO_AND_CEPH])
 def anywhere(request):
     return request.getfixturevalue(request.param)
 
@@ -44,3 +56,10 @@ def cluster_with(tmp_path_factory):
         yield lambda *how: stack.enter_context(
             contextlib.contextmanager(Cluster(tmp_path_factory.mktemp("own")).serve)(*how)
         )
+
+
+@pytest.fixture
+def order(tmp_path):
+    """A small file for a client to send."""
+    (tmp_path / "order").write_bytes(b"pay 100")
+    return tmp_path / "order"

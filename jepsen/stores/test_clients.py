@@ -32,6 +32,7 @@ def make_tree(folder, monkeypatch):
     pytest.param("swift_as_s3", False, marks=pytest.mark.long),
     pytest.param("swift", False, marks=pytest.mark.long),
     pytest.param("tahoe", False, marks=pytest.mark.long),
+    *(pytest.param(name, False, marks=pytest.mark.long) for name in ["minio", "ceph_s3", "ceph_swift"]),
     ("s3", True),
     ("vault", True),
 ])

@@ -167,8 +167,8 @@ def outcome(sftp, act):
 
 
 @pytest.mark.long
-def test_the_manual_says_what_each_storage_does(cluster, user_on, s3, swift_as_s3, swift, tahoe):
-    stores = {"S3 (SeaweedFS)": s3, "S3 without If-Match (Swift's)": swift_as_s3, "Swift": swift, "Tahoe-LAFS": tahoe}
+def test_the_manual_says_what_each_storage_does(cluster, user_on, s3, minio, ceph_s3, swift_as_s3, swift, ceph_swift, tahoe):
+    stores = {"SeaweedFS": s3, "MinIO": minio, "Ceph's S3": ceph_s3, "Swift's S3": swift_as_s3, "Swift": swift, "Ceph's Swift": ceph_swift, "Tahoe-LAFS": tahoe}
     users = {name: user_on(store, direct=True, quota_size=200 * MIB) for name, store in stores.items()}
     users["encrypted folder"] = user_on(cluster.vault, quota_size=200 * MIB)
     users["encrypted S3"] = user_on(s3, direct=True, encrypted=True, quota_size=200 * MIB)

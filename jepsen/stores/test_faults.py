@@ -5,19 +5,18 @@ import os
 import random
 import signal
 import threading
-import time
 
 import pytest
 
 from support.cluster import MIB, PROGRAM, STORES, User
 from support.processes import run, soon
-from support.proxy import Hold, Proxy, Request, answer, lose_answer, reset
+from support.proxy import Hold, Proxy, Request, answer, lose_answer, reset, unreliably
 
 pytestmark = pytest.mark.long
 
 COMMIT = r"POST \S*/[fg]\?uploadId|PUT \S*/[fg]\?multipart|t=relink"
 DELETE = r"DELETE \S*/f$"
-PART = r"/[fg]\?partNumber|PUT \S*(\.data|/00000\d|/uri)$|t=set_children"
+PART = r"/[fg]\?partNumber|PUT \S*(\.data|/00000\d\.\w+|/uri)$|t=set_children"
 
 
 def with_file(user):
@@ -39,8 +38,8 @@ def test_a_lost_answer_is_found_out(store, user_on):
     user.assert_holds({"g": 4})
 
 
-def test_a_busy_store_is_asked_again_and_a_broken_one_fails_the_close(store, user_on):
-    user = with_file(user_on(store))
+def test_a_busy_store_is_asked_again_and_a_broken_one_fails_the_close(store, cluster_with):
+    user = with_file(User(cluster_with("retry_seconds = 0", 1), store))
     for fault in [answer(503), answer(429), reset, answer(500)]:
         user.proxy.once(PART, fault)
     user.proxy.once(COMMIT, answer(429))
@@ -137,15 +136,6 @@ def test_of_two_edits_at_once_the_later_one_fails(s3, user_on, aside):
     held.release()
     assert "changed by another" in str(later.exception())
     user.assert_holds({"f": 5})
-
-
-def slowly(request):
-    time.sleep(0.3)
-    return request.forward()
-
-
-def unreliably(request):
-    return random.choice([Request.forward] * 30 + [slowly, reset, lose_answer, answer(500), answer(503, "SlowDown")])(request)
 
 
 def await_more(counted, count):

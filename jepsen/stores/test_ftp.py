@@ -10,12 +10,12 @@ import pytest
 from support.cluster import MIB
 from support.ftp_clients import read_all, reset
 from support.ftp_cluster import FtpUser
-from support.marks import LONG_SWIFT, LONG_TAHOE
+from support.marks import LONG_SWIFT, LONG_TAHOE, MINIO_AND_CEPH
 from support.proxy import Request, answer
 
 PART = 5 * MIB
 LARGE = os.urandom(PART + 70_001)
-STORES = ["s3", LONG_SWIFT, LONG_TAHOE]
+STORES = ["s3", LONG_SWIFT, LONG_TAHOE, *MINIO_AND_CEPH]
 STORAGES = ["folder", "vault", *STORES]
 
 
@@ -27,7 +27,7 @@ def user(request, cluster):
     # Nodes probe each new endpoint, so only tests that need a proxy get one.
     direct = "proxy" not in request.fixturenames
     user = FtpUser(cluster, store, settings, direct=direct, encrypted=name != request.param, quota_size=100 * MIB)
-    user.can_append = name != "swift"
+    user.can_append = name not in ["swift", "ceph_s3", "ceph_swift"]
     yield user
     user.leave()
 

@@ -222,11 +222,10 @@ def test_a_store_that_fails_is_tried_again_and_one_that_lies_is_found_out(cluste
 
     def faults(proxy):
         proxy.once(r"GET \S*/small$", garble)
-        for _ in range(7):
-            proxy.once(r"/large\?partNumber=2", answer(500))
+        proxy.once(r"/large\?partNumber=2", answer(400))
     assert Move(user, s3, prepare=faults).end() == "done"
     logs = "".join(log.read_text() for log in cluster.folder.rglob("*.log"))
-    assert "does not read back alike" in logs and "/large: the store answered 500" in logs
+    assert "does not read back alike" in logs and "/large: storage is not usable: the store answered 400" in logs
     assert_has(user, TREE)
 
 

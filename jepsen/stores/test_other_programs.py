@@ -11,14 +11,14 @@ from support.processes import CommandFailed, run, soon
 
 
 @pytest.mark.parametrize("name, commit", [("swift", r"PUT \S*/{}\?multipart"), ("tahoe", r"POST .*to_name={}$")])
-def test_an_empty_200_is_no_proof_and_a_source_stays(name, commit, request, user_on):
+def test_an_empty_200_is_no_proof_and_the_request_is_repeated(name, commit, request, user_on):
     user = user_on(request.getfixturevalue(name))
     sftp = user.client()
     sftp.write("f", b"x")
     for target, act in [("new", lambda: sftp.write("new", b"y")), ("renamed", lambda: sftp.rename("f", "renamed"))]:
         user.proxy.once(commit.format(target), lambda request: (200, {}, b""))
-        pytest.raises(OSError, act)
-    assert user.files() == {"f": 1}
+        act()
+    assert user.files() == {"new": 1, "renamed": 1}
 
 
 @pytest.mark.parametrize("header", ["x_versions_location", "x_history_location"])

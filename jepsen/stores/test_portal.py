@@ -6,7 +6,7 @@ import zipfile
 
 import pytest
 from support.cluster import MIB
-from support.marks import LONG_SWIFT, LONG_TAHOE
+from support.marks import LONG_SWIFT, LONG_TAHOE, MINIO_AND_CEPH
 from support.portal_cluster import Client, PortalCluster, PortalUser, hidden_fields, sha256
 from support.processes import soon
 from support.servers import ok
@@ -18,6 +18,7 @@ STORAGES = [
     "s3",
     LONG_SWIFT,
     LONG_TAHOE,
+    *MINIO_AND_CEPH,
 ]
 
 

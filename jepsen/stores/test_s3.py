@@ -7,26 +7,12 @@ import re
 import socketserver
 import ssl
 
-import botocore.auth
-import botocore.awsrequest
-import botocore.credentials
 import pytest
 
 from support.cluster import MIB, NO_CLOUD, User
 from support.processes import CommandFailed, run, soon
-from support.proxy import Proxy, answer
+from support.proxy import Proxy, answer, without
 from support.servers import plain
-
-
-def without(s3, *dropped):
-    """Forwards a request without these headers, signed anew with the store's own keys."""
-    def forward(request):
-        kept = {name: value for name, value in request.headers.items() if name not in ("authorization", *dropped)}
-        anew = botocore.awsrequest.AWSRequest(request.command, request.server.url + request.path, kept, request.body)
-        botocore.auth.S3SigV4Auth(botocore.credentials.Credentials(s3.key, s3.secret), "s3", "us-east-1").add_auth(anew)
-        request.headers = dict(anew.headers)
-        return request.forward()
-    return forward
 
 
 def test_the_probe_sees_a_store_that_ignores_conditions(s3, user_on):
@@ -176,11 +162,21 @@ def test_each_source_of_credentials_signs_and_is_asked_again_after_an_expiry(s3,
         user.proxy.usual = without(s3, "x-amz-security-token")
         sftp, asked = user.client(), len(cloud.seen)
         user.proxy.once(r"PUT \S*/f$", answer(400, "ExpiredToken"))
+        if key not in ("NODE", None):
+            cloud.once("", answer(500))
         sftp.write("f", b"x")
         assert (len(cloud.seen) > asked) == (key not in ("NODE", None)), source
         for _, headers in user.proxy.seen:
             assert f"Credential={key}" in headers["authorization"] if key else "authorization" not in headers
         user.leave()
+
+
+def test_a_failed_web_identity_does_not_lead_to_the_machines_role(s3, cluster_with, tmp_path):
+    machine = Proxy(None)
+    machine.usual = issue_keys
+    identity = {"AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/r", "AWS_WEB_IDENTITY_TOKEN_FILE": str(tmp_path / "missing"), "HOME": str(tmp_path)}
+    user = User(cluster_with("", 1, dict.fromkeys(NO_CLOUD, machine.url) | identity), s3, {"credentials": "node"})
+    assert "no credentials" in user.warnings[0] and machine.seen == []
 
 
 @pytest.mark.parametrize("body", [b"", b'<?xml version="1.0"?>\n  ', b"<CompleteMultipartUploadResult><ETag>1"])

@@ -122,11 +122,12 @@ def assert_refused_at_open(sftp, name):
 
 
 def test_a_small_upload_in_a_series_looks_only_at_its_folder(s3, user_on):
-    user = user_on(s3, permissions={"/": ["upload"]}, quota_files=7)  # the grant for the sixth file covers the seventh
+    user = user_on(s3, permissions={"/": ["upload"]}, quota_files=8)
     sftp = fill(user.client())
     user.proxy.seen.clear()
     sftp.write("in/new", b"x")
     assert asked(user, "") == [f"HEAD /bucket/{user.place}/in", f"PUT /bucket/{user.place}/in/new"]
+    sftp.write("in/last", b"x")
     pytest.raises(OSError, sftp.open, "in/more", "w").match("quota")
     user.assert_exact()
 

@@ -1,4 +1,7 @@
 """Tests features specific to a Tahoe-LAFS grid."""
+import json
+import shutil
+
 import pytest
 
 
@@ -43,3 +46,27 @@ def test_no_other_spelling_leads_around_a_folders_permissions(tahoe, user_on):
     user = user_on(tahoe, permissions={"/": ["*"], "/caf\u00e9": ["list"]})
     tahoe.put(user.place, "caf\u00e9/f", b"x")
     pytest.raises(OSError, user.client().read, "cafe\u0301/f").match("NFC")
+
+
+def test_a_rename_keeps_a_links_metadata_and_new_content_drops_it(tahoe, user_on):
+    user = user_on(tahoe)
+    link = ["filenode", {"ro_uri": tahoe.ask("PUT", "", b"old").text, "metadata": {"status": "clean"}}]
+    tahoe.ask("POST", f"/{user.place}?t=set_children", json.dumps({"f": link}))
+    user.client().rename("f", "g")
+    assert "status" in tahoe.ask("GET", f"/{user.place}/g?t=json").json()[1]["metadata"]
+    user.client().write("g", b"more", "a")
+    assert "status" not in tahoe.ask("GET", f"/{user.place}/g?t=json").json()[1]["metadata"]
+
+
+@pytest.mark.long
+def test_a_mutable_file_without_shares_is_listed_and_removed_but_not_read(tahoe, user_on):
+    user = user_on(tahoe)
+    tahoe.put(user.place, "f", b"x")
+    tahoe.put(user.place, "lost?format=SDMF", b"content")
+    index = tahoe.ask("GET", f"/{user.place}/lost?t=json").json()[1]["verify_uri"].split(":")[2]
+    sftp = user.client()
+    shutil.rmtree(tahoe.folder / "node/storage/shares" / index[:2] / index)
+    assert sftp.listdir() == ["f", "lost"]
+    pytest.raises(OSError, sftp.read, "lost")
+    sftp.remove("lost")
+    assert user.files() == {"f": 1}

@@ -175,6 +175,13 @@ class User:
         while self.clients:
             self.clients.pop().leave()
 
+    def curl(self, file, path, *options):
+        """Uploads with a client that ignores a failed CLOSE."""
+        run("curl", "-q", "-sSk", "-u", self.name + ":", "--key", self.cluster.key, *options, "-T", file, f"sftp://127.0.0.1:{self.cluster.ports[0]}/{path}")
+
+    def scp(self, file, path):
+        run("scp", *self.cluster.ssh_options(), file, f"{self.name}@127.0.0.1:{path}")
+
     def quota(self):
         return json.loads(self.cluster.cli("quota", "show", self.name))
 

@@ -1,8 +1,14 @@
 """An HTTP proxy between the nodes and a store, with which tests intercept requests and inject faults."""
 import http.client
+import random
 import re
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import botocore.auth
+import botocore.awsrequest
+import botocore.credentials
 
 
 class Request(BaseHTTPRequestHandler):
@@ -43,6 +49,27 @@ def lose_answer(request):
 
 def answer(status, code=""):
     return lambda request: (status, {}, f"<Error><Code>{code}</Code></Error>".encode())
+
+
+def slowly(request):
+    time.sleep(0.3)
+    return request.forward()
+
+
+def unreliably(request):
+    faults = [slowly, reset, lose_answer, answer(500), answer(502), answer(503, "SlowDown")]
+    return random.choice([Request.forward] * 36 + faults)(request)
+
+
+def without(s3, *dropped):
+    """Forwards a request without these headers, signed anew with the store's own keys."""
+    def forward(request):
+        kept = {name: value for name, value in request.headers.items() if name not in ("authorization", *dropped)}
+        anew = botocore.awsrequest.AWSRequest(request.command, request.server.url + request.path, kept, request.body)
+        botocore.auth.S3SigV4Auth(botocore.credentials.Credentials(s3.key, s3.secret), "s3", "us-east-1").add_auth(anew)
+        request.headers = dict(anew.headers)
+        return request.forward()
+    return forward
 
 
 class Hold:

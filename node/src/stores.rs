@@ -27,6 +27,7 @@ pub use user_stores::UserStores;
 pub struct Stores {
     section: StoresSection,
     memory: Arc<MemoryBudget>,
+    buckets: ProbedBuckets,
     /// The HTTP clients. They are created on first use, so that a node without stores needs no CA certificates.
     clients: OnceLock<std::io::Result<Clients>>,
 }
@@ -42,6 +43,7 @@ impl Stores {
         Stores {
             section: section.clone(),
             memory: MemoryBudget::new((section.memory_mib as usize) << 20),
+            buckets: ProbedBuckets::default(),
             clients: OnceLock::new(),
         }
     }
@@ -91,7 +93,7 @@ impl Stores {
         let store: Box<dyn Store> = match (&section.s3, &section.swift, &section.tahoe) {
             (Some(s3), None, None) => {
                 let secrets = S3Secrets { access_secret: secret.to_owned(), ..S3Secrets::default() };
-                Box::new(S3::new(s3.clone(), &secrets, http, for_keys).map_err(within("s3"))?)
+                Box::new(S3::new(s3.clone(), &secrets, http, for_keys, self.buckets.clone()).map_err(within("s3"))?)
             }
             (None, Some(swift), None) => Box::new(Swift::new(swift.clone(), secret, http).map_err(within("swift"))?),
             (None, None, Some(tahoe)) => Box::new(Tahoe::new(tahoe, secret, http).map_err(within("tahoe"))?),
@@ -113,6 +115,7 @@ impl Stores {
             prefix: key_prefix(prefix)?.to_owned(),
             part_size: part_size(part_mib)?,
             max_lag: self.section.late_seconds.map(|seconds| Duration::from_secs(seconds.into())),
+            retry_time: Duration::from_secs(self.section.retry_seconds.into()),
             rename_folders: self.section.rename_folders,
             counted: Default::default(),
             is_encrypted: passphrase.is_some(),

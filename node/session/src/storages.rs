@@ -46,7 +46,7 @@ pub(crate) struct StorageState {
 #[derive(Clone, PartialEq, Eq)]
 struct Refusal {
     why: String,
-    /// Whether a file system only fails to answer, and was the right one at its last answer. Its sessions then go on.
+    /// Whether the storage only fails to answer, and was the right one at its last answer. Its sessions then go on.
     is_stall: bool,
 }
 
@@ -280,7 +280,7 @@ impl Storages {
         match self.check_until_adopted(&state).await {
             Ok(MarkerCheck::NoDescriptors) => return None,
             Ok(MarkerCheck::NoAnswer(why)) => {
-                let is_stall = state.storage.is_mounted() && state.check().is_ok();
+                let is_stall = state.check().is_ok();
                 state.note(Some(Refusal { why, is_stall }));
             }
             found => state.note(found.err().map(Refusal::for_all)),

@@ -51,6 +51,8 @@ pub struct StoresSection {
     pub rename_folders: bool,
     /// How long a scan waits for late requests and listings. Default: 60, or 600 on Swift.
     pub late_seconds: Option<u32>,
+    /// How long a failing request of an open upload is repeated.
+    pub retry_seconds: u16,
     /// Transfers that start at most this far apart form a series, for which the node prefetches from the store. 0
     /// disables series. A series can serve a file that another program or user has just replaced.
     pub series_gap_ms: u16,
@@ -67,6 +69,7 @@ impl Default for StoresSection {
             allowed_addresses: Vec::new(),
             rename_folders: false,
             late_seconds: None,
+            retry_seconds: 60,
             series_gap_ms: 0,
             serve_ciphertext: false,
             pass_through: None,

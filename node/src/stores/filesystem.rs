@@ -182,7 +182,7 @@ impl Filesystem {
                 };
                 (
                     root_at("s3", &[&s3.endpoint, &s3.bucket], path)?,
-                    Box::new(S3::new(s3, &secrets, http, &clients.unrestricted)?),
+                    Box::new(S3::new(s3, &secrets, http, &clients.unrestricted, stores.buckets.clone())?),
                 )
             }
             Provider::Swift => {

@@ -39,13 +39,15 @@ impl Directory for UserStores {
         let settings = SwiftSettings { username: question.username.to_owned(), ..through.swift.clone() };
         let password = str::from_utf8(password.expose()).unwrap_or_default();
         let swift = Swift::new(settings, password, self.stores.clients()?.unrestricted.clone())?;
-        let Some((url, username)) = swift.identify(question.address).await.map_err(|error| error.to_string())? else {
+        let Some(identity) = swift.identify(question.address).await.map_err(|error| error.to_string())? else {
             return Ok(DirectoryVerdict::Refused("the store's service has refused the login".into()));
         };
         // A user name cannot contain a colon.
-        let username = flotilla_auth::name::username(&username.replace(':', "+")).map_err(|error| error.to_string())?;
+        let username =
+            flotilla_auth::name::username(&identity.username.replace(':', "+")).map_err(|error| error.to_string())?;
         // Identify the home by the Swift account only, because nodes may reach it through different proxies.
-        let home = root_at(PREFIX, &[url.rsplit('/').next().unwrap_or_default()], "")?;
+        let home = root_at(PREFIX, &[&identity.account()], "")?;
+        let former_home = root_at(PREFIX, &[identity.end_of_url()], "")?;
         let storage =
             self.stores.storage(home.storage.as_str(), Box::new(swift), "", through.upload_part_size, None)?;
         let spec = UserSpec {
@@ -55,6 +57,6 @@ impl Directory for UserStores {
             description: "added at its first login through Swift".into(),
             ..UserSpec::new(home)
         };
-        Ok(DirectoryVerdict::AcceptedByStore(Box::new(StoreUser { username, spec, storage })))
+        Ok(DirectoryVerdict::AcceptedByStore(Box::new(StoreUser { username, spec, former_home, storage })))
     }
 }

@@ -95,13 +95,7 @@ impl Filesystems for UserStores {
                 Some("the server does not know this place: check the endpoint's port and path".into())
             }
             Err(error) => Some(error.to_string()),
-            Ok(_) => storage.check_writable(home.path()).await.err().map(|error| match error {
-                VfsError::Denied => {
-                    "the keys may only read: uploads need s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload"
-                        .into()
-                }
-                error => error.to_string(),
-            }),
+            Ok(_) => storage.missing_right(home.path()).await.unwrap_or_else(|error| Some(error.to_string())),
         })
     }
 

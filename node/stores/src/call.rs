@@ -8,20 +8,19 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_vfs::{GuardRef, Stopped, VfsError, VfsResult};
 use http::{Method, Request, Response};
+use md5::{Digest, Md5};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use tokio::time::{Instant, sleep};
 
 use crate::http::{Http, MAX_RESPONSE_BYTES, unknown_outcome};
-use crate::store::{Attributes, CHANGED, Draft, Object};
+use crate::part::SMALL_UPLOAD_BYTES;
+use crate::retries::Retries;
+use crate::store::CHANGED;
 
-/// The maximum number of attempts. The pauses between them total about 3 s.
-const ATTEMPTS: u32 = 7;
-/// The time since the first attempt after which a request is no longer retried.
-const RETRY_WINDOW: Duration = Duration::from_secs(90);
 const IN_VALUES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const IN_PATHS: &AsciiSet = &IN_VALUES.remove(b'/');
 
-pub const STORAGE_CLASS: &str = "x-amz-storage-class";
+/// The status of a request that has had no effect and may pass later. A [`Server`] gives it to all such responses.
+pub const TRY_AGAIN: u16 = 429;
 
 pub fn escaped(path: &str) -> String {
     utf8_percent_encode(path, IN_PATHS).to_string()
@@ -31,7 +30,8 @@ pub fn escaped(path: &str) -> String {
 #[async_trait]
 pub trait Server: Sync {
     fn http(&self) -> &Http;
-    /// Builds the HTTP request, with the base URL and credentials.
+    /// Builds the HTTP request, with the base URL and credentials. [`VfsError::Io`] means that the service for
+    /// credentials has failed, and may be asked again.
     async fn build_request(&self, call: &StoreRequest) -> VfsResult<Request<Bytes>>;
     /// Inspects a response and may correct its status. Returns `true` if the credentials have expired. The next attempt
     /// then gets new ones.
@@ -78,13 +78,6 @@ impl StoreRequest {
         self
     }
 
-    /// Adds metadata headers with the upload's unique id and attributes. [`StoreResponse::object`] reads them back.
-    pub fn with_metadata(mut self, draft: &Draft, meta: &str) -> Self {
-        self = draft.attributes.foreign.iter().fold(self, |call, (name, value)| call.header(name, value));
-        let time = draft.attributes.time.map(|time| time.to_string()).unwrap_or_default();
-        self.header(&[meta, "flotilla"].concat(), &draft.stamp).header(&[meta, "mtime"].concat(), &time)
-    }
-
     pub fn range(self, name: &str, range: &Range<u64>) -> Self {
         self.header(name, &format!("bytes={}-{}", range.start, range.end - 1))
     }
@@ -116,21 +109,25 @@ impl StoreRequest {
     }
 
     pub async fn send(self, server: &dyn Server, guard: &GuardRef) -> VfsResult<StoreResponse> {
-        let (begun, mut attempts) = (Instant::now(), 0);
+        let mut retries = Retries::new(guard);
+        let mut renewals = 0;
         loop {
-            attempts += 1;
+            let attempts = retries.attempt;
             let mut outcome = self.attempt(server, guard).await?;
             let is_renewed = match &mut outcome {
-                Ok(response) => server.inspect_response(&self.method, response).await? && attempts < 3,
+                Ok(response) => server.inspect_response(&self.method, response).await? && renewals < 2,
                 Err(_) => false,
             };
+            renewals += u32::from(is_renewed);
+
             let (result, again) = match outcome.as_ref().map(|response| response.status) {
-                Ok(429 | 498) | Err(VfsError::StorageRefused(_)) => ("refused", true),
-                Ok(408 | 500 | 502..=504) | Err(_) => ("unknown", !self.is_once),
+                Ok(TRY_AGAIN | 498) | Err(VfsError::StorageRefused(_)) => ("refused", true),
+                // Tahoe-LAFS answers 410 while its servers are away. The statuses from 520 are those of Cloudflare.
+                Ok(408 | 410 | 500 | 502..=504 | 520..=527) | Err(_) => ("unknown", !self.is_once),
                 Ok(_) => ("answered", is_renewed),
             };
             metrics::counter!("flotilla_store_requests_total", "result" => result).increment(1);
-            if !again || attempts == ATTEMPTS || begun.elapsed() > RETRY_WINDOW {
+            if !again || !retries.next().await {
                 if result != "answered" {
                     // Log the reason, because clients do not see it.
                     let error = outcome.as_ref().map_or_else(ToString::to_string, StoreResponse::error_text);
@@ -138,15 +135,19 @@ impl StoreRequest {
                 }
                 return outcome;
             }
-            pause(attempts).await;
         }
     }
 
     /// Sends the request once. An error in the outer `Result` is final. After an error in the inner one, the request
     /// may be retried.
     async fn attempt(&self, server: &dyn Server, guard: &GuardRef) -> VfsResult<VfsResult<StoreResponse>> {
-        let request = server.build_request(self).await?;
+        let request = server.build_request(self).await;
         guard.check()?;
+        let request = match request {
+            Err(VfsError::Io(error)) => return Ok(Err(VfsError::StorageRefused(error.to_string()))),
+            built => built?,
+        };
+
         // Wait for a change even after a cut, or it might arrive after its session has cleaned up.
         let check = || if self.method.is_safe() { guard.check() } else { guard.check_lease() };
         match unless_stopped(check, server.http().send(request, self.max_response_bytes)).await {
@@ -178,8 +179,11 @@ impl StoreRequest {
     }
 }
 
-pub async fn pause(attempts: u32) {
-    sleep(Duration::from_millis(rand::random_range(15..35) << attempts.min(6))).await;
+/// Computes the checksum with which a store detects a damaged body.
+pub async fn md5_of(body: Bytes) -> VfsResult<[u8; 16]> {
+    let is_small = body.len() as u64 <= SMALL_UPLOAD_BYTES;
+    let digest = move || Md5::digest(body).into();
+    if is_small { Ok(digest()) } else { tokio::task::spawn_blocking(digest).await.map_err(unknown_outcome) }
 }
 
 pub async fn unless_stopped<T>(
@@ -200,7 +204,7 @@ pub struct StoreResponse {
     pub status: u16,
     /// The store's error code.
     pub code: String,
-    headers: http::HeaderMap,
+    pub headers: http::HeaderMap,
     pub body: Bytes,
 }
 
@@ -226,7 +230,7 @@ impl StoreResponse {
                 VfsError::StorageRefused("this port speaks TLS: begin the endpoint with https://".into())
             }
             413 | 507 => VfsError::NoSpace,
-            408 | 500 | 502.. => unknown_outcome(self.error_text()),
+            408 | 410 | 500 | 502.. => unknown_outcome(self.error_text()),
             _ => VfsError::StorageRefused(self.error_text()),
         })
     }
@@ -253,56 +257,10 @@ impl StoreResponse {
     pub fn json<T: serde::de::DeserializeOwned>(&self) -> VfsResult<T> {
         serde_json::from_slice(&self.body).map_err(|_| unknown_outcome("the store's answer is not the expected JSON"))
     }
-
-    /// Builds an [`Object`] from the response headers. `meta` is the prefix of the store's metadata headers.
-    pub fn object(&self, key: &str, meta: &str) -> VfsResult<Object> {
-        let (size, tag, time) = (self.size()?, self.header("etag"), self.header("last-modified"));
-        let own = |name: &str| self.header(&[meta, name].concat());
-        let is_kept = |name: &&str| match name.strip_prefix(meta) {
-            // rclone's checksum would be wrong for a new version.
-            Some(name) => !["flotilla", "mtime", "md5chksum"].contains(&name),
-            None => [
-                "content-type",
-                "content-encoding",
-                "content-disposition",
-                "cache-control",
-                "content-language",
-                "expires",
-                STORAGE_CLASS,
-            ]
-            .contains(name),
-        };
-        let foreign = self.headers.keys().map(|name| name.as_str()).filter(is_kept);
-        Ok(Object {
-            key: key.to_owned(),
-            is_folder: size == 0 && is_folder_type(self.header("content-type")),
-            size,
-            modified: chrono::DateTime::parse_from_rfc2822(time).map_or(0, |time| time.timestamp()),
-            tag: tag.to_owned(),
-            is_foreign: own("flotilla").is_empty(),
-            has_tags: !matches!(self.header("x-amz-tagging-count"), "" | "0"),
-            stamp: match own("flotilla") {
-                "" => format!("{key} {tag} {time}"),
-                stamp => stamp.to_owned(),
-            },
-            attributes: Attributes {
-                time: own("mtime").parse::<f64>().ok().map(|time| time as i64),
-                no_write: false,
-                foreign: foreign.map(|name| (name.to_owned(), self.header(name).to_owned())).collect(),
-            },
-            ..Object::default()
-        })
-    }
 }
 
 pub fn unconfirmed() -> VfsError {
     unknown_outcome("the store's answer does not confirm the change")
-}
-
-pub fn is_folder_type(content_type: &str) -> bool {
-    ["application/directory", "application/x-directory", "httpd/unix-directory"]
-        .iter()
-        .any(|one| content_type.starts_with(one))
 }
 
 /// Parses a UTC timestamp from a listing. Returns the Unix epoch if it is malformed.

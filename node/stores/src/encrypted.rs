@@ -93,8 +93,8 @@ impl Storage for EncryptedStorage {
         self.inner.is_mounted()
     }
 
-    async fn check_writable(&self, path: &str) -> VfsResult<()> {
-        self.inner.check_writable(path).await
+    async fn missing_right(&self, path: &str) -> VfsResult<Option<String>> {
+        self.inner.missing_right(path).await
     }
 
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {

@@ -1,11 +1,13 @@
 //! Implements the storage traits on top of any [`Store`].
 
+mod begin;
 mod fence;
 mod home;
 mod listing;
 mod publish;
 mod reader;
 mod remove;
+mod rights;
 mod root;
 mod staged;
 mod writer;
@@ -19,8 +21,9 @@ use flotilla_vfs::*;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::http::unknown_outcome;
 use crate::memory::MemoryBudget;
-use crate::store::{Draft, INTERNAL_DIR, Store};
+use crate::store::Store;
 pub use home::Options;
 use home::{ObjectRoot, Shared};
 pub(crate) use remove::RemovedObject;
@@ -44,7 +47,13 @@ pub struct ObjectStorage {
 impl ObjectStorage {
     /// Creates the storage without sending any request.
     pub fn new(name: &str, store: Box<dyn Store>, options: Options, memory: Arc<MemoryBudget>) -> Arc<Self> {
-        let shared = Arc::new(Shared { store, options, memory, unconditional_since: Mutex::default() });
+        let shared = Arc::new(Shared {
+            store,
+            options,
+            memory,
+            unconditional_since: Mutex::default(),
+            writable: Mutex::default(),
+        });
         Arc::new(ObjectStorage {
             name: name.to_owned(),
             shared,
@@ -53,8 +62,8 @@ impl ObjectStorage {
         })
     }
 
-    fn home(&self, path: &str, account: u64) -> VfsResult<ObjectRoot> {
-        ObjectRoot::new(Arc::clone(&self.shared), path, account)
+    async fn home(&self, path: &str, account: u64) -> VfsResult<ObjectRoot> {
+        ObjectRoot::new(Arc::clone(&self.shared), path, path, account).await
     }
 
     fn is_renewal_due(&self) -> bool {
@@ -62,8 +71,8 @@ impl ObjectStorage {
         (renewed.elapsed() > MARKER_RENEWAL_INTERVAL).then(|| *renewed = Instant::now()).is_some()
     }
 
-    fn marker_key(&self) -> VfsResult<String> {
-        Ok(format!("{}{INTERNAL_DIR}/marker", self.home("", 0)?.prefix))
+    async fn marker_key(&self) -> VfsResult<String> {
+        Ok(self.home("", 0).await?.internal + "marker")
     }
 }
 
@@ -90,14 +99,19 @@ impl Storage for ObjectStorage {
         if let Some((_, marker)) = kept().as_ref().filter(|(read, _)| read.elapsed() < MARKER_CACHE_TTL) {
             return Ok(Some(marker.clone()));
         }
-        let Some(text) = self.shared.store.load(&self.marker_key()?, &NoGuard::shared()).await? else {
-            return Ok(None);
+        let loaded = async { self.shared.store.load(&self.marker_key().await?, &NoGuard::shared()).await };
+        let text = match loaded.await {
+            Ok(Some(text)) => text,
+            Ok(None) => return Ok(None),
+            // The store is not known to be a wrong one, so running uploads may wait for it.
+            Err(VfsError::StorageRefused(why)) => return Err(unknown_outcome(why)),
+            Err(error) => return Err(error),
         };
         let marker: Marker = serde_json::from_slice(&text).map_err(|_| VfsError::Invalid("it is damaged"))?;
         *kept() = Some((Instant::now(), marker.clone()));
         if self.is_renewal_due() {
             // Ignore a failure, so that read-only credentials still work.
-            let _ = self.shared.store.save(&self.marker_key()?, text, &NoGuard::shared()).await;
+            let _ = self.shared.store.save(&self.marker_key().await?, text, &NoGuard::shared()).await;
         }
         Ok(Some(marker))
     }
@@ -107,19 +121,15 @@ impl Storage for ObjectStorage {
         if self.read_marker().await?.is_some() {
             return Err(VfsError::Exists);
         }
-        store.save(&self.marker_key()?, serde_json::json!(marker).to_string().into(), guard).await
+        store.save(&self.marker_key().await?, serde_json::json!(marker).to_string().into(), guard).await
     }
 
     fn is_mounted(&self) -> bool {
         false
     }
 
-    async fn check_writable(&self, path: &str) -> VfsResult<()> {
-        let (home, guard) = (self.home(path, 0)?, &NoGuard::shared());
-        let mut draft = Draft { key: format!("{}{INTERNAL_DIR}/probe-write", home.prefix), ..Draft::default() };
-        home.store.check_key(&draft.key, guard).await?;
-        draft.id = home.store.begin(&draft, guard).await?;
-        if draft.id.is_empty() { Ok(()) } else { home.store.abort(&draft, guard).await }
+    async fn missing_right(&self, path: &str) -> VfsResult<Option<String>> {
+        self.home(path, 0).await?.missing_right(&NoGuard::shared()).await
     }
 
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
@@ -127,25 +137,33 @@ impl Storage for ObjectStorage {
     }
 
     async fn open_subpath(&self, top: &str, path: &str, account: u64, _owner: Owner) -> VfsResult<Arc<dyn Root>> {
-        let (home, guard) = (self.home(path, account)?.inside(self.home(top, account)?), &NoGuard::shared());
+        let home = ObjectRoot::new(Arc::clone(&self.shared), top, path, account).await?;
+        let guard = &NoGuard::shared();
         // This request makes wrong credentials or a missing bucket fail the login.
-        if home.peek(&home.prefix, guard).await?.is_empty() {
+        if home.peek(&home.prefix, 1, guard).await?.is_empty() {
             home.store.prepare(&home.prefix, guard).await?;
         }
         Ok(Arc::new(home))
     }
 
     async fn is_root_used(&self, path: &str) -> VfsResult<bool> {
-        let home = self.home(path, 0)?;
-        Ok(!home.peek(&home.prefix, &NoGuard::shared()).await?.is_empty())
+        let home = self.home(path, 0).await?;
+        Ok(!home.peek(&home.prefix, 1, &NoGuard::shared()).await?.is_empty())
     }
 
     async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
-        self.home(path, account)?.fence(epoch, guard).await
+        self.home(path, account).await?.fence(epoch, guard).await
     }
 
     async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
-        Ok(self.home(path, account)?.staged_keys(guard).await?.into_keys().filter(|epoch| is_over(*epoch)).collect())
+        Ok(self
+            .home(path, account)
+            .await?
+            .staged_keys(guard)
+            .await?
+            .into_keys()
+            .filter(|epoch| is_over(*epoch))
+            .collect())
     }
 
     async fn forget(&self, _account: u64, _guard: &GuardRef) -> VfsResult<()> {
@@ -153,7 +171,7 @@ impl Storage for ObjectStorage {
     }
 
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
-        let home = self.home(path, account)?;
+        let home = self.home(path, account).await?;
         if let Err(error) = home.remove_leftovers(self.max_lag(), guard).await {
             tracing::debug!(account, %error, "leftovers in a store stay");
         }
@@ -161,6 +179,6 @@ impl Storage for ObjectStorage {
     }
 
     async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
-        Ok(UsageInUse { all: self.home(path, account)?.count(guard).await?, staged: Usage::default() })
+        Ok(UsageInUse { all: self.home(path, account).await?.count(guard).await?, staged: Usage::default() })
     }
 }

@@ -70,6 +70,26 @@ impl Part {
         self.gaps.is_empty() && self.data.len() as u64 == length
     }
 
+    /// Returns whether the first `length` bytes are written.
+    pub fn covers(&self, length: usize) -> bool {
+        self.data.len() >= length && self.gaps.iter().all(|gap| gap.start >= length)
+    }
+
+    pub fn has_many_gaps(&self) -> bool {
+        self.gaps.len() >= MAX_GAPS / 2
+    }
+
+    /// Takes each unwritten byte from the same offset in `old`.
+    pub fn fill_from(&mut self, old: &[u8]) -> VfsResult<()> {
+        let tail = self.data.len()..old.len();
+        for gap in self.gaps.clone().into_iter().chain([tail]) {
+            if gap.start < old.len() {
+                self.write(gap.start, &old[gap.start..gap.end.min(old.len())])?;
+            }
+        }
+        Ok(())
+    }
+
     /// Copies this part's written bytes to the same offsets in the buffer `under`. The rest of `under` is unchanged.
     pub fn lay_over(&self, under: &mut [u8]) {
         let (end, mut from) = (self.data.len(), 0);

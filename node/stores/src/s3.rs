@@ -5,6 +5,7 @@
 //! check the session and the node's lease, and some requests must never be retried.
 
 mod client;
+mod copy;
 mod credentials;
 mod probe;
 mod settings;
@@ -17,13 +18,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use flotilla_vfs::{GuardRef, NoGuard, VfsError, VfsResult};
 use futures::{StreamExt, TryStreamExt};
 use http::Method;
 
-use crate::call::{StoreRequest, escaped};
-use crate::store::{CHANGED, Conditions, CreateOutcome, Draft, Listing, Object, Page, Store, StoreCapabilities};
+use crate::call::StoreRequest;
+use crate::store::{Conditions, Draft, Listing, Object, Page, Store, StoreCapabilities, StoredPart};
 pub use client::S3;
+pub use probe::ProbedBuckets;
 pub use settings::{Credentials, S3Secrets, S3Settings};
 
 #[async_trait]
@@ -33,7 +35,7 @@ impl Store for S3 {
             max_lag: Duration::from_secs(60),
             max_parts: 10_000,
             max_concurrent_parts: 4,
-            equal_parts: self.settings.equal_parts,
+            equal_parts: self.settings.has_equal_parts(),
             commits_once: true,
             // SeaweedFS copies parts under a customer's key without an error, and garbles them.
             copies: self.customer_key.is_none() && self.copies_parts.load(Ordering::Relaxed),
@@ -56,12 +58,26 @@ impl Store for S3 {
         if path.contains('\\') { Err(VfsError::Invalid("this storage takes no backslash in a name")) } else { Ok(()) }
     }
 
+    /// Begins and aborts a multipart upload. That needs the rights of a PUT, and causes no notification.
+    async fn try_write(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
+        let mut draft = Draft { key: key.to_owned(), ..Draft::default() };
+        draft.id = self.begin(&draft, guard).await?;
+
+        match self.abort(&draft, &NoGuard::shared()).await {
+            Err(VfsError::Denied) => Ok(false),
+            aborted => aborted.map(|()| true),
+        }
+    }
+
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
         let response = self.keyed_request(Method::HEAD, key).send(self, guard).await?;
         // Credentials that cannot list the whole bucket may get 403 for a missing object.
-        let first = Listing { prefix: key, is_recursive: true, after: "", limit: 1 };
-        if response.status == 403 && self.list(first, guard).await?.objects.iter().all(|found| found.key != key) {
-            return Ok(None);
+        if response.status == 403 {
+            let first = self.list(Listing { prefix: key, is_recursive: false, after: "", limit: 1 }, guard).await?;
+            let is_conclusive = first.next.is_none() || !first.objects.is_empty();
+            if is_conclusive && first.objects.iter().all(|found| found.is_folder || found.key != key) {
+                return Ok(None);
+            }
         }
         response.unless(&[404])?.map(|response| response.object(key, "x-amz-meta-")).transpose()
     }
@@ -103,12 +119,17 @@ impl Store for S3 {
         }
     }
 
-    async fn with_tags(&self, mut object: Object, guard: &GuardRef) -> VfsResult<Object> {
-        if object.has_tags {
-            let response = StoreRequest::new(Method::GET, &object.key).query("tagging", "").send(self, guard).await?;
-            object.attributes.foreign.push(("x-amz-tagging".into(), xml::tags(&response.ok()?)?));
+    async fn tags(&self, object: &Object, guard: &GuardRef) -> VfsResult<Option<(String, String)>> {
+        if !object.has_tags {
+            return Ok(None);
         }
-        Ok(object)
+
+        let response = StoreRequest::new(Method::GET, &object.key).query("tagging", "").send(self, guard).await?;
+        Ok(Some(("x-amz-tagging".into(), xml::tags(&response.ok()?)?)))
+    }
+
+    async fn restore_tags(&self, source: &Object, copy: &Draft, guard: &GuardRef) -> VfsResult<()> {
+        if source.has_tags { self.copy_tags(source, copy, guard).await } else { Ok(()) }
     }
 
     async fn sweep(&self, prefix: &str, guard: &GuardRef) -> VfsResult<()> {
@@ -134,14 +155,10 @@ impl Store for S3 {
         self.erase_markers(key, guard).await
     }
 
-    async fn create(&self, draft: &Draft, data: Bytes, guard: &GuardRef) -> VfsResult<CreateOutcome> {
+    async fn create(&self, draft: &Draft, data: Bytes, guard: &GuardRef) -> VfsResult<bool> {
         let call = self.draft_request(Method::PUT, draft).header("if-none-match", "*").body(data).once();
-        let response = call.send(self, guard).await?;
-        match (response.status, response.confirmed_etag()) {
-            (409 | 412, _) => Ok(CreateOutcome::No),
-            (200 | 500 | 503, Err(error)) => Ok(CreateOutcome::Unknown(error)),
-            (_, stored) => stored.map(|_| CreateOutcome::Yes),
-        }
+        let Some(response) = call.send(self, guard).await?.unless(&[409, 412])? else { return Ok(false) };
+        response.confirmed_etag().map(|_| true)
     }
 
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
@@ -160,20 +177,8 @@ impl Store for S3 {
         source: &Object,
         range: Range<u64>,
         guard: &GuardRef,
-    ) -> VfsResult<String> {
-        let call = self.part(draft, number);
-        let call = call.header("x-amz-copy-source", &escaped(&format!("/{}/{}", self.settings.bucket, source.key)));
-        let call = if range == (0..source.size) { call } else { call.range("x-amz-copy-source-range", &range) };
-        // Send no condition, because SeaweedFS fails it for every source that was uploaded in parts.
-        let response = call.send(self, guard).await?;
-        if matches!(response.status, 405 | 501) || response.code == "NotImplemented" {
-            self.copies_parts.store(false, Ordering::Relaxed);
-            return Err(VfsError::Unsupported("copying within the store"));
-        }
-        if matches!(response.status, 404 | 416) && response.code != "NoSuchUpload" {
-            return Err(CHANGED);
-        }
-        xml::e_tag(response.ok()?)
+    ) -> VfsResult<StoredPart> {
+        self.copy(self.part(draft, number), source, range, guard).await
     }
 
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {

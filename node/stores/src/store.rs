@@ -17,6 +17,7 @@ use sha2::{Digest, Sha256};
 /// segments. Client paths must not contain this name.
 pub const INTERNAL_DIR: &str = ".flotilla";
 pub const CHANGED: VfsError = VfsError::Invalid("the file was changed by another meanwhile");
+pub const NO_COPY: VfsError = VfsError::Unsupported("copying within the store");
 pub const UPLOAD_ENDED: VfsError = VfsError::Invalid("the upload has failed, or was closed through another handle");
 
 /// The metadata of a file or folder at one moment. It does not implement `Debug`, because `tag` may hold a secret
@@ -37,11 +38,13 @@ pub struct Object {
     /// Whether another program stored the file.
     pub is_foreign: bool,
     pub has_tags: bool,
+    /// Whether the store has lost the content, so that `size` is unknown. Such a file can only be listed and removed.
+    pub is_unreadable: bool,
     pub attributes: Attributes,
     pub layout: Layout,
 }
 
-/// The attributes that a file retains when it is copied or modified.
+/// The attributes that a file retains when it is renamed.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub time: Option<i64>,
@@ -71,6 +74,10 @@ impl Object {
         name_of(if self.is_folder { &self.key } else { &self.stamp })
     }
 
+    pub fn check_readable(&self) -> VfsResult<()> {
+        if self.is_unreadable { Err(crate::http::unknown_outcome("the grid has too few shares of it")) } else { Ok(()) }
+    }
+
     pub fn is_same_version(&self, other: &Object) -> bool {
         (&self.stamp, &self.tag) == (&other.stamp, &other.tag)
     }
@@ -82,6 +89,17 @@ impl Object {
 /// recounted.
 pub fn name_of(text: &str) -> InodeName {
     InodeName { inode: u64::from_be_bytes(*Sha256::digest(text).first_chunk().expect("32 bytes")), birth_ns: 0 }
+}
+
+/// Returns 32 hexadecimal digits that stand for `text` in a key or a header.
+pub fn digest_of(text: &str) -> String {
+    hex::encode(&Sha256::digest(text)[..16])
+}
+
+/// Returns whether a name is [`INTERNAL_DIR`], or the substitute that [`Store::internal_prefix`] may choose.
+pub fn is_internal_name(name: &str) -> bool {
+    let is_digest = |text: &str| text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    name.eq_ignore_ascii_case(INTERNAL_DIR) || name.strip_suffix(INTERNAL_DIR).is_some_and(is_digest)
 }
 
 /// Returns whether a store's time, in seconds since 1970, is known and longer ago than `age`.
@@ -144,13 +162,12 @@ impl Draft {
     }
 }
 
-/// The outcome of [`Store::create`].
-pub enum CreateOutcome {
-    Yes,
-    /// Nothing was stored.
-    No,
-    /// The store reported a retryable error. It may have stored the file anyway.
-    Unknown(VfsError),
+/// A part that the store has confirmed.
+pub struct StoredPart {
+    /// The part's ETag or equivalent.
+    pub tag: String,
+    /// Whether the part's size or checksum is known to be right.
+    pub is_checked: bool,
 }
 
 /// The limits and features of a kind of store.
@@ -192,6 +209,10 @@ pub trait Store: Send + Sync + 'static {
     /// Returns the kinds of conditional request that the server enforces. Call it before changing any file. It may
     /// write test objects under the prefix `scratch`.
     async fn conditions(&self, scratch: &str, guard: &GuardRef) -> VfsResult<Conditions>;
+    /// Returns the prefix of Flotilla's own objects for the root at the prefix `root`.
+    async fn internal_prefix(&self, root: &str, _guard: &GuardRef) -> VfsResult<String> {
+        Ok(format!("{root}{INTERNAL_DIR}/"))
+    }
     /// Creates any container or folders needed to store files below the prefix.
     async fn prepare(&self, _prefix: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
@@ -201,9 +222,13 @@ pub trait Store: Send + Sync + 'static {
     fn check_spelling(&self, _path: &str) -> VfsResult<()> {
         Ok(())
     }
-    /// Refuses a key at which no file may be stored.
+    /// Refuses a key at which no file can be stored, as in a missing folder that a key does not imply.
     async fn check_key(&self, _key: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
+    }
+    /// Fails if the credentials may not write this key, and stores nothing. Returns whether they may abort an upload.
+    async fn try_write(&self, _key: &str, _guard: &GuardRef) -> VfsResult<bool> {
+        Ok(true)
     }
 
     /// Returns the metadata at a key. Does not find a folder that exists only as a prefix of other keys.
@@ -213,10 +238,13 @@ pub trait Store: Send + Sync + 'static {
     async fn head_with(&self, _key: &str, _limit: u64, _guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
         Ok(None)
     }
-    /// Adds to `object` the attributes that a HEAD request does not return, such as S3 tags. A copy of the object must
-    /// preserve them.
-    async fn with_tags(&self, object: Object, _guard: &GuardRef) -> VfsResult<Object> {
-        Ok(object)
+    /// Returns the header that gives a copy the tags of `object`, which a HEAD request does not return.
+    async fn tags(&self, _object: &Object, _guard: &GuardRef) -> VfsResult<Option<(String, String)>> {
+        Ok(None)
+    }
+    /// Gives the published copy of a rename the tags of its source, if it has none.
+    async fn restore_tags(&self, _source: &Object, _copy: &Draft, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
     }
 
     /// Removes old leftovers under the prefix, such as test objects and multipart uploads that no node tracks.
@@ -255,15 +283,15 @@ pub trait Store: Send + Sync + 'static {
         Ok(false)
     }
 
-    /// Stores a whole file in one request, provided that its key does not exist yet.
-    async fn create(&self, _draft: &Draft, _data: Bytes, _guard: &GuardRef) -> VfsResult<CreateOutcome> {
-        Ok(CreateOutcome::No)
+    /// Stores a whole file in one request. Returns `false` if its key exists.
+    async fn create(&self, _draft: &Draft, _data: Bytes, _guard: &GuardRef) -> VfsResult<bool> {
+        Ok(false)
     }
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String>;
     /// Uploads one part of a multipart upload, and returns the part's ETag or equivalent. Parts are numbered from 0.
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String>;
     /// Copies a range of a stored file into a part. The source may have changed, so the caller checks it again before
-    /// the commit.
+    /// the commit. Fails with [`NO_COPY`] if the store makes no copy, or a wrong one.
     async fn copy_part(
         &self,
         _: &Draft,
@@ -271,8 +299,12 @@ pub trait Store: Send + Sync + 'static {
         _source: &Object,
         _: Range<u64>,
         _: &GuardRef,
-    ) -> VfsResult<String> {
-        Err(VfsError::Unsupported("copying within the store"))
+    ) -> VfsResult<StoredPart> {
+        Err(NO_COPY)
+    }
+    /// Fails if the store is known to have dropped the upload. Sends no request.
+    fn check_draft(&self, _draft: &Draft) -> VfsResult<()> {
+        Ok(())
     }
     /// Returns an identifier by which an upload can reuse the whole content of a stored file without copying it.
     /// Returns `None` if the store cannot do that.
@@ -286,6 +318,10 @@ pub trait Store: Send + Sync + 'static {
     /// Makes the upload visible at its key, replacing the object `old`. `tags` holds the ETags of the upload's parts.
     /// Returns `false` if another writer has changed that key meanwhile.
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool>;
+    /// Compares the ETag of a published file with those of its parts, unless the store does that at the commit.
+    fn check_checksum(&self, _draft: &Draft, _stored: &str, _tags: &[String]) -> VfsResult<()> {
+        Ok(())
+    }
     /// Aborts the upload, so that no later [`Self::commit`] succeeds. If it is already committed, the file stays
     /// intact.
     async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()>;

@@ -4,11 +4,13 @@
 //! at its destination.
 
 mod client;
+mod container;
 mod keystone;
 mod listing;
 mod segments;
 mod settings;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -18,10 +20,14 @@ use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use http::Method;
 use serde_json::json;
 
-use crate::call::{StoreRequest, StoreResponse, escaped};
-use crate::store::{CHANGED, Conditions, Draft, Layout, Listing, Object, Page, Store, StoreCapabilities};
+use crate::call::{StoreRequest, StoreResponse, escaped, md5_of};
+use crate::http::unknown_outcome;
+use crate::store::{
+    Conditions, Draft, INTERNAL_DIR, Layout, Listing, NO_COPY, Object, Page, Store, StoreCapabilities, StoredPart,
+    is_internal_name,
+};
 pub use client::Swift;
-use segments::{part_key, segments_of};
+use segments::{beside_record, container_of, part_key, segments_of};
 pub use settings::SwiftSettings;
 
 const META: &str = "x-object-meta-";
@@ -29,6 +35,15 @@ const META: &str = "x-object-meta-";
 /// Builds a request for the newest replica. By default any replica may respond, even a stale one.
 fn newest(method: Method, key: &str) -> StoreRequest {
     StoreRequest::new(method, key).header("x-newest", "true")
+}
+
+/// Builds a PUT whose body the store compares with its checksum. Ceph takes that only without quotes.
+async fn checked_put(key: &str, data: Bytes) -> VfsResult<StoreRequest> {
+    Ok(StoreRequest::new(Method::PUT, key).header("etag", &hex::encode(md5_of(data.clone()).await?)).body(data))
+}
+
+fn is_same_tag(one: &str, other: &str) -> bool {
+    one.trim_matches('"') == other.trim_matches('"')
 }
 
 #[async_trait]
@@ -56,6 +71,11 @@ impl Store for Swift {
         Ok(Conditions::default())
     }
 
+    async fn internal_prefix(&self, root: &str, guard: &GuardRef) -> VfsResult<String> {
+        let name = if root.is_empty() { self.internal_container(guard).await? } else { INTERNAL_DIR };
+        Ok(format!("{root}{name}/"))
+    }
+
     async fn prepare(&self, prefix: &str, guard: &GuardRef) -> VfsResult<()> {
         match prefix.split_once('/') {
             Some((container, _)) if self.head(container, guard).await?.is_none() => {
@@ -65,22 +85,31 @@ impl Store for Swift {
         }
     }
 
-    /// Refuses a key that is outside any container, or in a container with versioning.
+    /// Refuses a key that is outside any container, or in one that is missing, hidden or has versioning.
     ///
     /// With versioning, old versions of a large file would need the segments that we delete, and a DELETE may restore
     /// an old version.
     async fn check_key(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         let (container, _) = key.split_once('/').ok_or(VfsError::Unsupported("a file outside a container"))?;
-        let Some(head) = StoreRequest::new(Method::HEAD, container).send(self, guard).await?.unless(&[403, 404])?
-        else {
-            return Ok(());
+        let Some(head) = StoreRequest::new(Method::HEAD, container).send(self, guard).await?.unless(&[403])? else {
+            return self.check_policy(key, guard).await;
         };
+        if !self.has_policy(&head) {
+            return Err(VfsError::NotFound);
+        }
+
         let has_archive =
             ["x-versions-location", "x-history-location"].iter().any(|name| !head.header(name).is_empty());
         if has_archive || head.header("x-versions-enabled").eq_ignore_ascii_case("true") {
             return Err(VfsError::Unsupported("changes in a Swift container with versioning"));
         }
         Ok(())
+    }
+
+    /// Deletes a name that no object has. One right covers PUT and DELETE in a whole container.
+    async fn try_write(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
+        self.erase(&format!("{}/{INTERNAL_DIR}/probe-write", container_of(key)), guard).await?;
+        self.claim_internal_container(guard).await.map(|()| true)
     }
 
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
@@ -91,7 +120,7 @@ impl Store for Swift {
             return Ok(self.has_policy(&response).then(|| Object::folder(key)));
         };
         // Every read and copy begins here. The hidden container may be older than the policy's setting.
-        let needs_policy = !self.settings.storage_policy.is_empty() && container != crate::store::INTERNAL_DIR;
+        let needs_policy = !self.settings.storage_policy.is_empty() && !is_internal_name(container);
         if needs_policy && self.head(container, guard).await?.is_none() {
             return Ok(None);
         }
@@ -100,7 +129,11 @@ impl Store for Swift {
     }
 
     async fn list(&self, listing: Listing<'_>, guard: &GuardRef) -> VfsResult<Page> {
-        self.page(listing, guard).await
+        let mut page = self.page(listing, guard).await?;
+        if listing.is_recursive {
+            page.objects = self.with_counted_sizes(page.objects, guard).await?;
+        }
+        Ok(page)
     }
 
     async fn complete_listing(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
@@ -117,7 +150,7 @@ impl Store for Swift {
     }
 
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
-        let put = || StoreRequest::new(Method::PUT, key).body(data.clone()).send(self, guard);
+        let put = || async { checked_put(key, data.clone()).await?.send(self, guard).await };
         if put().await?.unless(&[404])?.is_none() {
             self.prepare(key, guard).await?;
             put().await?.ok()?;
@@ -152,15 +185,12 @@ impl Store for Swift {
             .ok_or(VfsError::NotEmpty)
     }
 
-    /// Checks that the upload's container has the configured storage policy, because quota scans skip other containers.
-    /// Returns an empty upload id.
-    async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
-        self.check_policy(&draft.key, guard).await.map(|()| String::new())
+    async fn begin(&self, _draft: &Draft, guard: &GuardRef) -> VfsResult<String> {
+        self.claim_internal_container(guard).await.map(|()| String::new())
     }
 
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String> {
-        let response = StoreRequest::new(Method::PUT, &part_key(draft, number)).body(data).send(self, guard).await?;
-        response.confirmed_etag()
+        checked_put(&part_key(draft, number), data).await?.send(self, guard).await?.confirmed_etag()
     }
 
     async fn copy_part(
@@ -170,10 +200,20 @@ impl Store for Swift {
         source: &Object,
         range: Range<u64>,
         guard: &GuardRef,
-    ) -> VfsResult<String> {
-        let call = newest(Method::PUT, &part_key(draft, number)).header("x-copy-from", &escaped(&source.key));
+    ) -> VfsResult<StoredPart> {
+        let key = part_key(draft, number);
+        let call = newest(Method::PUT, &key).header("x-copy-from", &escaped(&source.key));
         let call = call.header("x-fresh-metadata", "true").range("range", &range);
-        call.send(self, guard).await?.unless(&[404, 416])?.ok_or(CHANGED)?.confirmed_etag()
+        call.send(self, guard).await?.unless(&[404, 416])?.ok_or(NO_COPY)?.confirmed_etag()?;
+
+        // Ceph ignores the range, and copies a large object as an empty one.
+        let copy = self.head(&key, guard).await?.ok_or(NO_COPY)?;
+        let is_right_size = matches!(copy.layout, Layout::Plain) && copy.size == range.end - range.start;
+        let is_comparable = matches!(source.layout, Layout::Plain) && copy.size == source.size;
+        if !is_right_size || (is_comparable && !is_same_tag(&copy.tag, &source.tag)) {
+            return Err(NO_COPY);
+        }
+        Ok(StoredPart { tag: copy.tag, is_checked: true })
     }
 
     async fn seal(&self, draft: &Draft, tags: &[String], guard: &GuardRef) -> VfsResult<()> {
@@ -187,20 +227,38 @@ impl Store for Swift {
         call.send(self, guard).await?.confirmed_etag().map(drop)
     }
 
-    async fn commit(&self, draft: &Draft, _tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
+    async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
+        // The segments are gone if an earlier attempt's file was removed. Ceph says so at a HEAD, but not at a copy.
+        if !draft.is_single && self.head(&draft.staged(), guard).await?.is_none() {
+            return Err(VfsError::Fenced);
+        }
+
         let mut spent = self.segments(old, guard).await?;
         let call = newest(Method::PUT, &draft.key).query("multipart-manifest", "get").with_metadata(draft, META);
-        // A manifest must keep its content type, which holds the size that listings show and scans count.
-        let detects = draft.is_single && draft.attributes.foreign.is_empty();
-        let call = call.header("x-detect-content-type", if detects { "true" } else { "" });
-        let response = call.header("x-copy-from", &escaped(&draft.staged())).once().send(self, guard).await?;
+        let response = call.header("x-copy-from", &escaped(&draft.staged())).once().send(self, guard).await;
+
         // 202 means that nothing was stored, because the existing object has a later timestamp.
-        if response.unless(&[202])?.map(StoreResponse::confirmed_etag).transpose()?.is_none() {
-            return Ok(false);
+        match response.and_then(|response| response.unless(&[202])?.map(StoreResponse::confirmed_etag).transpose()) {
+            Ok(None) => Ok(false),
+            Ok(Some(tag)) => {
+                spent.push(draft.staged());
+                self.clear(spent).await;
+
+                self.check_checksum(draft, &tag, tags).map_err(|fault| VfsError::Made(fault.into()))?;
+                Ok(true)
+            }
+            Err(error) => {
+                self.clear_if_gone(old, spent, guard).await;
+                Err(error)
+            }
         }
-        spent.push(draft.staged());
-        self.clear(spent).await;
-        Ok(true)
+    }
+
+    fn check_checksum(&self, draft: &Draft, stored: &str, tags: &[String]) -> VfsResult<()> {
+        if draft.is_single && !is_same_tag(stored, &tags[0]) {
+            return Err(unknown_outcome("the store's copy has another checksum"));
+        }
+        Ok(())
     }
 
     /// Aborts an upload. Deletes its temporary object before its segments, so that a late commit cannot publish a file
@@ -208,25 +266,24 @@ impl Store for Swift {
     async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
         self.erase(&draft.staged(), guard).await?;
         if self.head(&draft.key, guard).await?.is_none_or(|found| found.stamp != draft.stamp) {
-            let parts = Object { layout: Layout::DynamicManifest(segments_of(draft)), ..Object::default() };
-            self.clear(self.segments(Some(&parts), guard).await?).await;
+            for prefix in BTreeSet::from([segments_of(draft), beside_record(draft)]) {
+                self.clear(self.keys_below(&prefix, guard).await?).await;
+            }
         }
         Ok(())
     }
 
     async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
-        self.check_policy(&object.key, guard).await?;
         self.check_key(&object.key, guard).await?;
         let spent = self.segments(Some(object), guard).await?;
-        let is_gone = StoreRequest::new(Method::DELETE, &object.key)
-            .once()
-            .send(self, guard)
-            .await?
-            .unless(&[404, 409])?
-            .is_some();
-        if is_gone {
-            self.clear(spent).await;
+
+        let response = StoreRequest::new(Method::DELETE, &object.key).once().send(self, guard).await;
+        let is_gone = response.and_then(|response| Ok(response.unless(&[404, 409])?.is_some()));
+        match is_gone {
+            Ok(true) => self.clear(spent).await,
+            Ok(false) => {}
+            Err(_) => self.clear_if_gone(Some(object), spent, guard).await,
         }
-        Ok(is_gone)
+        is_gone
     }
 }

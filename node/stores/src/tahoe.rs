@@ -70,6 +70,15 @@ impl Store for Tahoe {
             .ok_or(VfsError::Invalid("this storage takes only names in NFC, without spaces at their ends"))
     }
 
+    async fn check_key(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        let response = self.call(Method::GET, split(key).0).query("t", "uri").send(self, guard).await?;
+        check_folder(&node::capability(response.unless(&[400])?.ok_or(VfsError::NotDirectory)?)?)
+    }
+
+    async fn try_write(&self, _key: &str, _guard: &GuardRef) -> VfsResult<bool> {
+        check_folder(&self.path("")).map(|()| true)
+    }
+
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
         Ok(self.children(split(key).0, |child| child == key, guard).await?.pop())
     }
@@ -135,6 +144,10 @@ impl Store for Tahoe {
         Ok(String::new())
     }
 
+    fn check_draft(&self, draft: &Draft) -> VfsResult<()> {
+        self.streams().get(&draft.stamp).map_or(Ok(()), Stream::check)
+    }
+
     fn link(&self, source: &Object) -> Option<String> {
         Some(source.tag.clone())
     }
@@ -166,6 +179,15 @@ impl Store for Tahoe {
     async fn delete(&self, object: &Object, guard: &GuardRef) -> VfsResult<bool> {
         let call = StoreRequest::new(Method::DELETE, &format!("{}/{}", folder_of(object)?, split(&object.key).1));
         Ok(call.once().send(self, guard).await?.unless(&[404])?.is_some())
+    }
+}
+
+/// Fails unless the capability allows changes of a folder.
+fn check_folder(capability: &str) -> VfsResult<()> {
+    match capability.split(':').nth(1).unwrap_or_default() {
+        "DIR2" | "DIR2-MDMF" => Ok(()),
+        kind if kind.starts_with("DIR2") => Err(VfsError::Denied),
+        _ => Err(VfsError::NotDirectory),
     }
 }
 

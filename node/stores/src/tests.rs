@@ -36,6 +36,7 @@ impl Fixture {
             prefix: String::new(),
             part_size: PART_SIZE as u64,
             max_lag: None,
+            retry_time: std::time::Duration::from_secs(60),
             rename_folders: false,
             counted: CountedSize::default(),
             is_encrypted: false,

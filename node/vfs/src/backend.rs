@@ -164,9 +164,9 @@ pub trait Storage: Send + Sync + 'static {
     fn has_versions(&self) -> bool {
         !self.is_mounted()
     }
-    /// Fails if the storage's credentials are known to forbid uploads below this root. Stores nothing.
-    async fn check_writable(&self, _path: &str) -> VfsResult<()> {
-        Ok(())
+    /// Describes a right that the storage's credentials lack for uploads below this root. Stores nothing.
+    async fn missing_right(&self, _path: &str) -> VfsResult<Option<String>> {
+        Ok(None)
     }
 
     /// Opens an account's root folder. A missing folder is created durably with mode 0700. The folder must be on the

@@ -1,6 +1,9 @@
 //! Guards let the caller stop or refuse a storage operation at the moment when it runs.
 
 use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
 
 use crate::{FileKind, FileStat, InodeName, VfsResult};
 
@@ -19,10 +22,18 @@ pub trait Guard: Send + Sync + 'static {
     fn may_remove(&self, _found: &FileStat) -> VfsResult<()> {
         Ok(())
     }
-    /// Charges an upload to the quota a second time, before the retry of a request that may already have stored it
-    /// (protocol rule 13.4). Returns `false` if too little quota is left.
-    fn charge_again(&self) -> bool {
+    /// Charges an upload to the quota once more, before the retry of a request that may also store it (protocol rule
+    /// 13.4). Returns `false` if too little quota is left.
+    fn charge_again(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
+    }
+    /// Returns whether the quota is known to have no room for [`Self::charge_again`].
+    fn is_short_of_quota(&self) -> bool {
         false
+    }
+    /// Returns the least time for which a failing request to a store is repeated.
+    fn retry_time(&self) -> Duration {
+        Duration::ZERO
     }
     /// Authorizes a rename or hard link of this file.
     fn may_move(&self, _file: InodeName) -> VfsResult<()> {

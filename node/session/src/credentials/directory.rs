@@ -87,6 +87,8 @@ pub struct StoreUser {
     pub username: Username,
     /// The record to create at this user's first login.
     pub spec: UserSpec,
+    /// The home that releases up to 0.3.0 gave this user. A record that has it gets the home of `spec`.
+    pub former_home: flotilla_model::Root,
     pub storage: Arc<dyn Storage>,
 }
 

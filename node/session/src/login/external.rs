@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_model::command::CreateUser;
+use flotilla_model::command::{CreateUser, UpdateUser};
 use flotilla_model::level::FILESYSTEMS;
-use flotilla_model::{Command, CommandId, Status, User};
+use flotilla_model::{Command, CommandId, Status, User, UserPatch};
 
 use super::verify::{Login, LoginVerdict};
 use crate::connection::Protocol;
@@ -119,17 +119,25 @@ impl Login<'_> {
 
     async fn register_store_user(
         &self,
-        StoreUser { username, spec, storage }: StoreUser,
+        StoreUser { username, spec, former_home, storage }: StoreUser,
     ) -> Result<LoginVerdict, String> {
         let (cluster, home) = (&self.core.services.cluster, spec.home.clone());
         if cluster.state().feature_level() < FILESYSTEMS {
             return Err("this login needs all nodes upgraded".into());
         }
         let mut why = "a user of this name has another home".to_owned();
-        if cluster.state().user(&username).is_none() {
-            let (actor, create) = (format!("node {}", cluster.node()), CreateUser { username: username.clone(), spec });
-            let made =
-                cluster.submit(CommandId::Unnumbered, &actor, Command::CreateUser(create), self.election_wait()).await;
+        let change = match cluster.state().user(&username) {
+            None => Some(Command::CreateUser(CreateUser { username: username.clone(), spec })),
+            Some(user) if user.home != home && user.home == former_home => Some(Command::UpdateUser(UpdateUser {
+                username: username.clone(),
+                expected_revision: Some(user.revision),
+                patch: UserPatch { home: Some(home.clone()), ..UserPatch::default() },
+            })),
+            Some(_) => None,
+        };
+        if let Some(change) = change {
+            let actor = format!("node {}", cluster.node());
+            let made = cluster.submit(CommandId::Unnumbered, &actor, change, self.election_wait()).await;
             why = made.map_err(|error| error.to_string())?.reply.err().map_or(why, |refusal| refusal.to_string());
         }
         let stored = cluster.state().user(&username).cloned();

@@ -18,6 +18,6 @@ pub(crate) use directory::OpenDirectory;
 pub(crate) use in_place::InPlaceFile;
 pub(crate) use stored::{StoredFile, release_inode, resize};
 pub(crate) use transfer::Transfer;
-pub(crate) use upload::{CheckpointTimer, IfTaken, NO_EDITS, Upload};
+pub(crate) use upload::{CheckpointTimer, IfTaken, NO_EDITS, PublishGuard, Upload};
 pub(crate) use upload_handle::UploadHandle;
 pub(crate) use upload_quota::{PublishTarget, UploadQuota};

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_vfs::{GuardRef, VfsResult};
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 
 use super::home::ObjectRoot;
 use super::listing::Pages;
-use crate::store::{Draft, is_older, split};
+use crate::store::{Draft, Object, is_older, split};
 
 /// The extra age that an abandoned upload must reach before it is removed. It allows for clock skew between this node
 /// and the store.
@@ -20,7 +21,7 @@ impl ObjectRoot {
     pub async fn staged_keys(&self, guard: &GuardRef) -> VfsResult<BTreeMap<u64, Vec<String>>> {
         let (mut pages, mut found) = (Pages::new(self, self.staging(), true), BTreeMap::<_, Vec<_>>::new());
         while let Some(objects) = pages.next(guard).await? {
-            for object in objects {
+            for object in objects.into_iter().filter(|object| !is_emptied_record(object)) {
                 if let Some(Ok(epoch)) = split(&object.key).1.split('.').next().map(str::parse) {
                     found.entry(epoch).or_default().push(object.key);
                 }
@@ -39,12 +40,35 @@ impl ObjectRoot {
     async fn destroy(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         if let Some(draft) = self.load_draft(key, guard).await? {
             self.store.abort(&draft, guard).await?;
-            if draft.source.is_some() && self.is_published(&draft, guard).await? {
-                self.remove_source(&draft, guard).await?;
+            if draft.source.is_some() {
+                self.finish_rename(&draft, guard).await?;
             }
         }
         self.remove_if_review(key, guard).await?;
-        self.store.erase(key, guard).await
+        if key.ends_with(Draft::STAGED) {
+            self.store.erase(key, guard).await
+        } else {
+            self.erase_record(key, guard).await
+        }
+    }
+
+    async fn finish_rename(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
+        let found = self.store.head(&draft.key, guard).await?;
+        let Some(copy) = found.filter(|found| found.stamp == draft.stamp) else { return Ok(()) };
+
+        match self.remove_source(draft, copy.size, guard).await {
+            // Both names stay, and the scan after the fence counts them.
+            Err(VfsError::Denied) => Ok(()),
+            removed => removed.map(drop),
+        }
+    }
+
+    /// Ends the record of an upload. Credentials that may not delete it empty it.
+    pub async fn erase_record(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        match self.store.erase(key, guard).await {
+            Err(VfsError::Denied) => self.store.save(key, Bytes::new(), guard).await,
+            erased => erased,
+        }
     }
 
     /// Removes abandoned uploads, which a running node could not abort during an outage of the store, and other
@@ -55,8 +79,10 @@ impl ObjectRoot {
     pub async fn remove_leftovers(&self, idle_ago: Duration, guard: &GuardRef) -> VfsResult<()> {
         let mut pages = Pages::new(self, self.staging(), true);
         while let Some(objects) = pages.next(guard).await? {
-            for stale in objects.iter().filter(|object| is_older(object.modified, idle_ago + STALE_AFTER)) {
-                self.destroy(&stale.key, guard).await?;
+            for object in objects {
+                if is_older(object.modified, idle_ago + STALE_AFTER) && !is_emptied_record(&object) {
+                    self.destroy(&object.key, guard).await?;
+                }
             }
         }
         self.store.sweep(&self.prefix, guard).await
@@ -76,4 +102,8 @@ impl ObjectRoot {
     pub async fn is_published(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<bool> {
         Ok(self.store.head(&draft.key, guard).await?.is_some_and(|found| found.stamp == draft.stamp))
     }
+}
+
+fn is_emptied_record(object: &Object) -> bool {
+    object.size == 0 && !object.key.ends_with(Draft::STAGED)
 }

@@ -2,14 +2,16 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use flotilla_vfs::{CountedSize, FileKind, FileStat, GuardRef, NameUse, VfsError, VfsResult};
+use flotilla_vfs::{CountedSize, FileKind, FileStat, GuardRef, NameUse, NoGuard, VfsError, VfsResult};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::rights::WritableFolders;
 use crate::memory::MemoryBudget;
-use crate::store::{Conditions, INTERNAL_DIR, Listing, Object, Store, split};
+use crate::store::{Listing, Object, Store, is_internal_name, split};
 
 const MAX_KEY_BYTES: usize = 1024;
 /// The maximum number of pages that [`ObjectRoot::peek`] reads. A bucket with many deleted versions may return empty
@@ -25,6 +27,8 @@ pub struct Options {
     /// How long an unanswered request may still take effect, and how long listings may be stale. `None` uses the
     /// default for the kind of store.
     pub max_lag: Option<Duration>,
+    /// How long a failing request of an open upload is repeated.
+    pub retry_time: Duration,
     pub rename_folders: bool,
     pub counted: CountedSize,
     /// Whether the encryption layer wraps this storage.
@@ -41,15 +45,17 @@ pub struct Shared {
     /// The start of each account's one-day wait for its next quota scan. An upload without conditional requests starts
     /// the wait, because such uploads can overwrite each other unnoticed. Requesting the scan removes the entry.
     pub unconditional_since: Mutex<HashMap<u64, Instant>>,
+    pub writable: WritableFolders,
 }
 
 #[derive(Clone)]
 pub struct ObjectRoot {
     shared: Arc<Shared>,
     pub prefix: String,
-    /// The prefix of the account's root, where the fence looks for drafts. It differs from `prefix` in a subpath.
-    top: String,
+    /// The prefix of the account's internal objects, where the fence looks for drafts. A subpath does not contain it.
+    pub internal: String,
     pub account: u64,
+    pub is_probe_denied: Arc<AtomicBool>,
 }
 
 impl std::ops::Deref for ObjectRoot {
@@ -60,9 +66,9 @@ impl std::ops::Deref for ObjectRoot {
     }
 }
 
-/// Returns whether any component of the path is [`INTERNAL_DIR`]. All depths count, because roots may be nested.
+/// Returns whether any component of the path is reserved. All depths count, because roots may be nested.
 pub fn is_internal(path: &str) -> bool {
-    path.split('/').any(|name| name.eq_ignore_ascii_case(INTERNAL_DIR))
+    path.split('/').any(is_internal_name)
 }
 
 pub fn child_prefix(key: &str) -> String {
@@ -70,18 +76,15 @@ pub fn child_prefix(key: &str) -> String {
 }
 
 impl ObjectRoot {
-    pub fn new(shared: Arc<Shared>, path: &str, account: u64) -> VfsResult<Self> {
-        let prefix = child_prefix(&shared.options.prefix) + &child_prefix(path);
+    /// Opens `path`, which is the account's root `top` or a subpath of it.
+    pub async fn new(shared: Arc<Shared>, top: &str, path: &str, account: u64) -> VfsResult<Self> {
+        let [top, prefix] = [top, path].map(|path| child_prefix(&shared.options.prefix) + &child_prefix(path));
         if is_internal(&prefix) {
-            Err(VfsError::Denied)
-        } else {
-            Ok(ObjectRoot { shared, top: prefix.clone(), prefix, account })
+            return Err(VfsError::Denied);
         }
-    }
 
-    /// Makes this root a subpath of the account's root `top`.
-    pub fn inside(self, top: ObjectRoot) -> Self {
-        ObjectRoot { top: top.prefix, ..self }
+        let internal = shared.store.internal_prefix(&top, &NoGuard::shared()).await?;
+        Ok(ObjectRoot { shared, prefix, internal, account, is_probe_denied: Arc::default() })
     }
 
     pub fn key(&self, path: &[u8]) -> VfsResult<String> {
@@ -110,43 +113,43 @@ impl ObjectRoot {
     }
 
     pub fn staging(&self) -> String {
-        format!("{}{INTERNAL_DIR}/{}/", self.top, self.account)
+        format!("{}{}/", self.internal, self.account)
     }
 
-    pub async fn conditions(&self, guard: &GuardRef) -> VfsResult<Conditions> {
-        self.store.conditions(&format!("{}{INTERNAL_DIR}/", self.top), guard).await
-    }
-
-    /// Returns the first few entries of a folder. They may include the empty object that represents the folder itself.
-    pub async fn peek(&self, prefix: &str, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+    /// Returns at least the first `wanted` entries of a folder. They may include the object of the folder itself.
+    pub async fn peek(&self, prefix: &str, wanted: usize, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let (mut found, mut after) = (Vec::new(), String::new());
         for _ in 0..MAX_PEEK_PAGES {
             let page = self.store.list(Listing { prefix, is_recursive: false, after: &after, limit: 2 }, guard).await?;
             found.extend(page.objects);
-            let Some(next) = page.next.filter(|_| found.len() < 2) else { return Ok(found) };
+            let Some(next) = page.next.filter(|_| found.len() < wanted) else { return Ok(found) };
             after = next;
         }
         Err(crate::http::unknown_outcome("the store lists only empty pages"))
     }
 
     pub async fn is_empty(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
-        Ok(self.peek(&child_prefix(key), guard).await?.iter().all(|entry| entry.key == key))
+        Ok(self.peek(&child_prefix(key), 2, guard).await?.iter().all(|entry| entry.key == key))
     }
 
-    /// Looks up a file or folder. If both have this name, returns the folder.
+    /// Looks up a file or folder. If both have this name, returns the folder, because clients could not enter it
+    /// otherwise.
     pub async fn find(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
-        let prefix = child_prefix(key);
-        if prefix == self.prefix {
+        if child_prefix(key) == self.prefix {
             return Ok(Some(Object::folder(key)));
         }
+
         // Prefer the listing's error, because a HEAD response has no error text.
-        let (inside, found) = tokio::join!(self.peek(&prefix, guard), self.store.head(key, guard));
-        if inside?.is_empty() {
-            return found;
+        let (folder, found) = tokio::join!(self.implied_folder(key, guard), self.store.head(key, guard));
+        folder?.map_or(found, |folder| Ok(Some(folder)))
+    }
+
+    /// Returns the folder that other keys imply at `key`.
+    async fn implied_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
+        if self.store.capabilities().links_folders || self.peek(&child_prefix(key), 1, guard).await?.is_empty() {
+            return Ok(None);
         }
-        let mut folder = Object::folder(key);
-        folder.attributes.no_write = found.is_ok_and(|found| found.is_some_and(|link| link.attributes.no_write));
-        Ok(Some(folder))
+        Ok(Some(Object::folder(key)))
     }
 
     /// Fails if a parent of `key` is a file, such as `a` for `a/b`. The store would accept the key, and the file would
@@ -169,7 +172,7 @@ impl ObjectRoot {
             return;
         }
         // The folder's own object is the first that a listing has.
-        let first = self.peek(&child_prefix(folder), guard).await;
+        let first = self.peek(&child_prefix(folder), 1, guard).await;
         if first.is_ok_and(|first| !first.is_empty() && first.iter().all(|entry| entry.key != folder)) {
             let _ = self.store.make_folder(folder, guard).await;
         }

@@ -10,7 +10,7 @@ use crate::http::unknown_outcome;
 use crate::store::{Listing, Object};
 
 /// The number of entries per request. This is S3's maximum.
-pub const PAGE: usize = 1_000;
+const PAGE: usize = 1_000;
 
 pub struct Pages {
     home: ObjectRoot,
@@ -64,6 +64,19 @@ impl Dir for Folder {
 }
 
 impl ObjectRoot {
+    /// Returns the names in a folder, unless there are more than fit a page.
+    pub async fn few_names(&self, prefix: &str, guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
+        let mut pages = Pages::new(self, prefix.to_owned(), false);
+        let mut names = Vec::new();
+        while let Some(objects) = pages.next(guard).await? {
+            names.extend(objects.iter().map(|object| Vec::from(&object.key[prefix.len()..])));
+            if names.len() >= PAGE {
+                return Ok(None);
+            }
+        }
+        Ok(Some(names))
+    }
+
     pub async fn count(&self, guard: &GuardRef) -> VfsResult<Usage> {
         // Tahoe-LAFS folders can form cycles.
         let (mut usage, mut open, mut visited) = (Usage::default(), vec![self.prefix.clone()], HashSet::new());

@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_vfs::{CapturedFile, FileKind, GuardRef, InodeName, NameUse, VfsError, VfsResult};
+use flotilla_vfs::{CapturedFile, FileKind, GuardRef, InodeName, NameUse, NoGuard, VfsError, VfsResult};
 use tokio::time::Instant;
 
 use super::home::ObjectRoot;
 use super::remove::RemovedObject;
 use super::writer::Writer;
-use crate::call::pause;
+use crate::http::unknown_outcome;
 use crate::part::SMALL_UPLOAD_BYTES;
-use crate::store::{CHANGED, CreateOutcome, Object};
+use crate::retries::{Retries, UploadGuard, pause};
+use crate::store::{CHANGED, Object};
 
 /// The maximum number of attempts to replace or remove a key that others change concurrently. One writer wins each
 /// round, so this many concurrent uploads to one key all succeed.
 pub const ATTEMPTS: u32 = 16;
-const MAX_UNANSWERED: u32 = 5;
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
 /// The files that an upload may replace.
@@ -33,6 +33,8 @@ pub enum ReplacePolicy {
 pub struct Publisher<'a> {
     pub writer: &'a mut Writer,
     pub replace_policy: ReplacePolicy,
+    /// Whether the name was free at OPEN, as far as is known.
+    pub is_name_free: bool,
     pub guard: &'a GuardRef,
     /// The number of unanswered requests that may have published the upload.
     pub unanswered: u32,
@@ -49,44 +51,42 @@ impl Publisher<'_> {
             return Ok(Some(RemovedObject::unstored(self.writer.size)));
         }
         let conditions = self.writer.home.conditions(self.guard).await?;
-        if conditions.create
-            && matches!(self.replace_policy, ReplacePolicy::Nothing | ReplacePolicy::AnyFile)
-            && self.create().await?
-        {
+        if conditions.create && self.is_name_free && self.create().await? {
             return Ok(None);
         }
         self.writer.finish(self.guard).await?;
         self.check_source().await?;
         let replaced = self.commit().await?;
+        if let Err(error) = self.check_stored().await {
+            return Err(VfsError::Taken { caught: RemovedObject::unknown(), after: error.into() });
+        }
+
         Ok(replaced.or_else(|| {
             (!(conditions.free && conditions.same) && self.writer.home.is_scan_due()).then(RemovedObject::unknown)
         }))
     }
 
     /// Tries to store a small new file in one request, and returns whether it was stored.
-    ///
-    /// Each retry charges the quota again. The failed attempt may have stored the file, and another session may since
-    /// have removed it and freed its quota.
     async fn create(&mut self) -> VfsResult<bool> {
-        let Writer { home, draft, size, .. } = &*self.writer;
-        let Some(data) = self.writer.content().filter(|_| *size <= SMALL_UPLOAD_BYTES && draft.source.is_none()) else {
+        // After a fault this request needs a second charge, and a multipart upload does not.
+        if self.writer.size > SMALL_UPLOAD_BYTES || self.guard.is_short_of_quota() {
             return Ok(false);
-        };
-        loop {
-            let (error, may_repeat) = match home.store.create(draft, Bytes::copy_from_slice(data), self.guard).await {
-                Ok(CreateOutcome::Unknown(error)) => (error, true),
-                Err(lost @ VfsError::Io(_)) => (lost, false),
-                created => return Ok(matches!(created?, CreateOutcome::Yes)),
-            };
-            self.unanswered += 1;
-            if home.is_published(draft, self.guard).await? {
-                return Ok(true);
-            }
-            if !may_repeat || self.unanswered == MAX_UNANSWERED || !self.guard.charge_again() {
-                return Err(error);
-            }
-            pause(self.unanswered).await;
         }
+        let Some(data) = self.writer.content(self.guard).await?.map(Bytes::copy_from_slice) else { return Ok(false) };
+
+        let Writer { home, draft, .. } = &*self.writer;
+        let lost = match home.store.create(draft, data, self.guard).await {
+            Err(lost @ VfsError::Io(_)) => lost,
+            created => return created,
+        };
+
+        self.unanswered += 1;
+        if home.is_published(draft, self.guard).await? {
+            return Ok(true);
+        }
+
+        // Both requests may store the file, and between them another session may remove it and free its quota.
+        if self.guard.charge_again().await { Ok(false) } else { Err(lost) }
     }
 
     /// If the upload is a copy of another file, checks that this source is unchanged. Otherwise the copied parts could
@@ -101,32 +101,74 @@ impl Publisher<'_> {
 
     async fn commit(&mut self) -> ReplaceResult {
         let Writer { home, draft, tags, .. } = &*self.writer;
-        for attempt in 0..ATTEMPTS {
+        let mut retries = Retries::new(self.guard);
+        let mut conflicts = 0;
+        while conflicts < ATTEMPTS {
             let old = home.store.head(&draft.key, self.guard).await?;
             if old.as_ref().is_some_and(|old| old.stamp == draft.stamp) {
                 return Ok(Some(RemovedObject::unknown()));
             }
             self.may_replace(old.as_ref())?;
-            match home.store.commit(draft, tags, old.as_ref(), self.guard).await {
+
+            let error = match home.store.commit(draft, tags, old.as_ref(), self.guard).await {
                 // A store answers a retry like the first request, even if the name has changed since.
                 Ok(true) if self.unanswered > 0 => return Ok(Some(RemovedObject::unknown())),
                 Ok(true) => return Ok(old.as_ref().map(RemovedObject::of)),
-                Ok(false) => {}
-                Err(lost @ VfsError::Io(_)) => {
-                    self.unanswered += 1;
-                    if !home.store.capabilities().commits_once || self.unanswered >= MAX_UNANSWERED {
-                        return home
-                            .is_published(draft, self.guard)
-                            .await?
-                            .then(|| Some(RemovedObject::unknown()))
-                            .ok_or(lost);
-                    }
+                Ok(false) => {
+                    pause(conflicts / 2).await;
+                    conflicts += 1;
+                    continue;
                 }
-                Err(error) => return Err(error),
+                Err(error) => error,
+            };
+
+            let is_unanswered = matches!(error, VfsError::Io(_));
+            self.unanswered += u32::from(is_unanswered);
+            if self.unanswered > 0 && home.is_published(draft, self.guard).await? {
+                return Ok(Some(RemovedObject::unknown()));
             }
-            pause(attempt / 2).await;
+
+            if !is_unanswered || !retries.next().await {
+                return Err(error);
+            }
+            if !home.store.capabilities().commits_once && !self.guard.charge_again().await {
+                return Err(error);
+            }
         }
         Err(CHANGED)
+    }
+
+    /// Checks a file that the store has joined from parts, or for which no answer has given a comparable checksum.
+    async fn check_stored(&self) -> VfsResult<()> {
+        let Writer { home, draft, tags, size, has_unchecked_parts, .. } = &*self.writer;
+        if tags.len() == 1 && !has_unchecked_parts && self.unanswered == 0 {
+            return Ok(());
+        }
+
+        // The file is published, so a cut must not make it count as failed.
+        let uncut = UploadGuard::around(&NoGuard::shared(), self.guard.retry_time());
+        let is_rename = draft.source.is_some();
+        let stored = match home.store.head(&draft.key, &uncut).await? {
+            Some(found) if found.stamp == draft.stamp => found,
+            _ if is_rename && *has_unchecked_parts => {
+                return Err(unknown_outcome("the copy could not be checked, so the old name stays"));
+            }
+            // A collector may have taken the file, and the store has confirmed each of its parts.
+            _ => return Ok(()),
+        };
+
+        let fault = if stored.size != *size {
+            unknown_outcome(format!("the store has stored {} bytes instead of {size}", stored.size))
+        } else if let Err(fault) = home.store.check_checksum(draft, &stored.tag, tags) {
+            fault
+        } else {
+            return Ok(());
+        };
+
+        if is_rename {
+            home.remove_file(&stored, self.guard).await?;
+        }
+        Err(fault)
     }
 
     fn may_replace(&self, old: Option<&Object>) -> VfsResult<()> {

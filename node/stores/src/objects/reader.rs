@@ -70,7 +70,9 @@ impl Reader {
         let reads_ahead = !home.path(key).is_empty() && !home.memory.is_full();
         let found = if reads_ahead { home.store.head_with(key, FIRST_BLOCK, guard).await? } else { None };
         let Some((object, data)) = found.filter(|(object, _)| !object.is_folder) else {
-            return Ok(Reader::new(home, home.file(key, guard).await?));
+            let object = home.file(key, guard).await?;
+            object.check_readable()?;
+            return Ok(Reader::new(home, object));
         };
         let (source, _held) = (Arc::new((home.clone(), object)), home.memory.reserve(data.len()));
         let first = Block {

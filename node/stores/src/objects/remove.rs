@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use flotilla_vfs::{CapturedFile, CreditClaim, GuardRef, VfsError, VfsResult};
 
 use super::home::ObjectRoot;
-use crate::call::pause;
-use crate::store::{Draft, Object};
+use crate::retries::pause;
+use crate::store::{Draft, Object, split};
 
 const ATTEMPTS: u32 = 5;
 
@@ -74,13 +74,26 @@ impl ObjectRoot {
         Ok(())
     }
 
-    pub async fn remove_source(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
+    /// Removes the source of a rename whose published copy has `copied` bytes.
+    pub async fn remove_source(
+        &self,
+        draft: &Draft,
+        copied: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         let Some((key, name)) = &draft.source else { return Ok(None) };
         self.conditions(guard).await?;
-        self.keep_parent(key, guard).await;
+        if split(key).0 != split(&draft.key).0 {
+            self.keep_parent(key, guard).await;
+        }
+
         for _ in 0..ATTEMPTS {
             let found = self.store.head(key, guard).await?;
-            let Some(source) = found.filter(|found| found.name().inode == *name) else { return Ok(None) };
+            let Some(source) = found.filter(|found| found.name().inode == *name && found.size == copied) else {
+                return Ok(None);
+            };
+
+            self.store.restore_tags(&source, draft, guard).await?;
             if let gone @ Some(_) = self.remove_file(&source, guard).await? {
                 return Ok(gone);
             }

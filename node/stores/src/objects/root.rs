@@ -6,11 +6,10 @@ use async_trait::async_trait;
 use flotilla_vfs::*;
 
 use super::home::{ObjectRoot, child_prefix};
-use super::listing::{Folder, PAGE, Pages};
-use super::publish::{ATTEMPTS, ReplacePolicy};
+use super::listing::{Folder, Pages};
+use super::publish::ATTEMPTS;
 use super::reader::Reader;
-use super::staged::Upload;
-use crate::store::{CHANGED, Listing, Object, name_of, split};
+use crate::store::{CHANGED, name_of, split};
 
 /// The capacity reported to clients, 1 PiB. Object stores report no capacity, and with this large value clients see
 /// their quota as the limit.
@@ -76,10 +75,19 @@ impl Root for ObjectRoot {
         Ok(Arc::new(Reader::open(self, &self.authorized_key(path, guard)?, guard).await?))
     }
 
-    async fn stage(&self, path: &[u8], _mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
-        let key = self.authorized_file_key(path, guard).await?;
-        self.refuse_no_write(&key, guard).await?;
-        Ok(Arc::new(Upload::new(self, key, epoch, ReplacePolicy::AnyFile, None)))
+    async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
+        self.stage_after(Lookup::default(), path, mode, epoch, guard).await
+    }
+
+    async fn stage_after(
+        &self,
+        lookup: Lookup,
+        path: &[u8],
+        _mode: u32,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
+        Ok(Arc::new(self.begin_empty(&lookup, self.authorized_key(path, guard)?, epoch, guard).await?))
     }
 
     async fn stage_as(
@@ -89,22 +97,7 @@ impl Root for ObjectRoot {
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<Arc<dyn StagedUpload>> {
-        let key = self.authorized_file_key(path, guard).await?;
-        let (over, base) = match begin {
-            UploadStart::Exclusive if self.find(&key, guard).await?.is_some() => return Err(VfsError::Exists),
-            UploadStart::Exclusive => {
-                self.refuse_no_write(&key, guard).await.map(|()| (ReplacePolicy::Nothing, None))?
-            }
-            UploadStart::Version(of) if of.size > 0 && !self.conditions(guard).await?.same => {
-                return Err(VfsError::Unsupported("changing a stored file: upload it whole"));
-            }
-            UploadStart::Version(of) => (ReplacePolicy::Base, Some(self.require_unchanged(&key, of, guard).await?)),
-            UploadStart::Move { from, of, replaces } => (
-                if replaces { ReplacePolicy::AnyFile } else { ReplacePolicy::Nothing },
-                Some(self.require_unchanged(&self.key(from)?, of, guard).await?),
-            ),
-        };
-        Ok(Arc::new(Upload::new(self, key, epoch, over, base)))
+        Ok(Arc::new(self.begin_as(begin, self.authorized_key(path, guard)?, epoch, guard).await?))
     }
 
     async fn remove(
@@ -140,10 +133,7 @@ impl ObjectOps for ObjectRoot {
     }
 
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
-        let prefix = &child_prefix(&self.key(path)?);
-        let page = self.store.list(Listing { prefix, is_recursive: false, after: "", limit: PAGE }, guard).await?;
-        let names = page.objects.iter().filter_map(|object| object.key.strip_prefix(prefix)).map(Vec::from);
-        Ok((page.next.is_none() && page.objects.len() <= PAGE).then(|| names.collect()))
+        self.few_names(&child_prefix(&self.key(path)?), guard).await
     }
 
     async fn removes_conditionally(&self, guard: &GuardRef) -> VfsResult<bool> {
@@ -195,29 +185,8 @@ impl ObjectOps for ObjectRoot {
 }
 
 impl ObjectRoot {
-    /// Refuses an upload over a `no-write` file or into such a folder at once. Many clients ignore a failed CLOSE.
-    async fn refuse_no_write(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
-        if !self.store.capabilities().keeps_no_write {
-            return Ok(());
-        }
-        let is_protected = match self.store.head(key, guard).await? {
-            Some(found) => found.attributes.no_write,
-            None => self.is_in_no_write_folder(key, guard).await?,
-        };
-        if is_protected { Err(VfsError::Denied) } else { Ok(()) }
-    }
-
     async fn is_in_no_write_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
         let is_nested = self.path(key).contains('/');
         Ok(is_nested && self.store.head(split(key).0, guard).await?.is_some_and(|folder| folder.attributes.no_write))
-    }
-
-    /// Returns the object at `key`. `seen` is the metadata that the caller used to charge the quota. Fails if the
-    /// object's identity or size has changed since then.
-    async fn require_unchanged(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
-        let found = Some(self.file(key, guard).await?)
-            .filter(|now| (now.name(), now.size) == (seen.inode, seen.size))
-            .ok_or(CHANGED)?;
-        self.store.with_tags(found, guard).await
     }
 }

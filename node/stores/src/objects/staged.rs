@@ -15,12 +15,15 @@ use super::home::ObjectRoot;
 use super::publish::{Publisher, ReplacePolicy};
 use super::reader::Reader;
 use super::writer::Writer;
+use crate::retries::UploadGuard;
 use crate::store::{Draft, Object, UPLOAD_ENDED, name_of, split};
 
 pub struct Upload {
     home: ObjectRoot,
     stamp: String,
     replace_policy: ReplacePolicy,
+    /// Whether the name was free at OPEN, as far as is known.
+    pub is_name_free: bool,
     /// The file as the uploading session sees it.
     visible: Mutex<Object>,
     writer: tokio::sync::Mutex<Writer>,
@@ -59,6 +62,7 @@ impl Upload {
             visible: Mutex::new(Object { key, size, modified, stamp: stamp.clone(), attributes, ..Object::default() }),
             stamp,
             replace_policy,
+            is_name_free: base.is_none(),
             writer: Writer::new(home.clone(), draft, base.clone()).into(),
             base: base.map(|base| Reader::new(home, base)),
             is_over: AtomicBool::new(false),
@@ -69,6 +73,10 @@ impl Upload {
 
     fn visible(&self) -> MutexGuard<'_, Object> {
         self.visible.lock()
+    }
+
+    fn guard(&self, inner: &GuardRef) -> GuardRef {
+        UploadGuard::around(inner, self.home.options.retry_time)
     }
 
     async fn writer(&self) -> VfsResult<tokio::sync::MutexGuard<'_, Writer>> {
@@ -86,11 +94,14 @@ impl Upload {
     }
 
     /// Prepares for the first change to an existing file's content. Fails if that file is read-only, and otherwise
-    /// clears the modification time inherited from it.
+    /// drops its time and metadata, which describe the old content.
     fn touch(&self, writer: &mut Writer) -> VfsResult<()> {
         match writer.unchanged() {
             Some(base) if base.attributes.no_write => return Err(VfsError::Denied),
-            Some(_) => self.change(writer, |visible| visible.attributes.time = None),
+            Some(_) => self.change(writer, |visible| {
+                visible.attributes.time = None;
+                visible.attributes.foreign.clear();
+            }),
             None => {}
         }
         Ok(())
@@ -98,7 +109,7 @@ impl Upload {
 
     async fn erase_record(&self, writer: &mut Writer, guard: &GuardRef) -> VfsResult<()> {
         if std::mem::take(&mut writer.is_begun) {
-            self.home.store.erase(&writer.draft.record, guard).await
+            self.home.erase_record(&writer.draft.record, guard).await
         } else {
             Ok(())
         }
@@ -116,11 +127,12 @@ impl File for Upload {
     }
 
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
-        let writer = self.writer().await?;
+        let mut writer = self.writer().await?;
         if let Some(base) = writer.unchanged().and(self.base.as_ref()) {
             return base.read(offset, len, guard).await;
         }
-        let content = writer.content().ok_or(VfsError::Unsupported("reading a large upload before its CLOSE"))?;
+        let content =
+            writer.content(guard).await?.ok_or(VfsError::Unsupported("reading a large upload before its CLOSE"))?;
         let rest = content.get(offset as usize..).unwrap_or_default();
         Ok(Bytes::copy_from_slice(&rest[..len.min(rest.len())]))
     }
@@ -128,6 +140,7 @@ impl File for Upload {
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
         let mut writer = self.writer().await?;
         self.touch(&mut writer)?;
+        let guard = &self.guard(guard);
         writer.write(offset, &data, guard).await.inspect_err(|_| self.is_over.store(true, Ordering::Release))?;
         self.visible().size = writer.size;
         Ok(())
@@ -171,7 +184,7 @@ impl StagedUpload for Upload {
 
     async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>> {
         let key = self.visible().key.clone();
-        Ok(self.home.store.head(&key, guard).await?.map(|found| self.home.stat_of(&found)))
+        Ok(self.home.store.head(&key, &self.guard(guard)).await?.map(|found| self.home.stat_of(&found)))
     }
 
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
@@ -182,6 +195,7 @@ impl StagedUpload for Upload {
         if self.home.find(&key, guard).await?.is_some_and(|found| found.is_folder) {
             return Err(VfsError::IsDirectory);
         }
+        self.home.check_rights(&key, guard).await?;
         if writer.draft.stamp == self.stamp {
             writer.draft.key.clone_from(&key);
         }
@@ -198,15 +212,22 @@ impl StagedUpload for Upload {
         }
         let reviewed_base = self.base.as_ref().filter(|_| self.is_reviewed.load(Ordering::Acquire));
         let replace_policy = reviewed_base.map_or(self.replace_policy, |base| ReplacePolicy::File(base.inode()));
-        let mut publishing = Publisher { writer: &mut writer, replace_policy, guard, unanswered: 0 };
+        let guard = &self.guard(guard);
+        let mut publishing =
+            Publisher { writer: &mut writer, replace_policy, is_name_free: self.is_name_free, guard, unanswered: 0 };
         let replaced = publishing.run().await;
         let is_sure = publishing.unanswered == 0;
-        self.is_published.store(replaced.is_ok() || !is_sure, Ordering::Release);
+        let has_failed_check = replaced.as_ref().is_err_and(VfsError::follows_change);
+        self.is_published.store(replaced.is_ok() || has_failed_check || !is_sure, Ordering::Release);
+        if replaced.is_err() {
+            self.home.forget_rights(&writer.draft.key);
+        }
+
         writer.stop().await;
         // The fence handles a failed cleanup, and a rename that may be half done.
         let free = &NoGuard::shared();
         let is_spent = is_sure || !writer.is_begun || self.home.store.abort(&writer.draft, free).await.is_ok();
-        if self.is_published() && is_spent && writer.draft.source.is_none() {
+        if self.is_published() && is_spent && (writer.draft.source.is_none() || has_failed_check) {
             let _ = self.erase_record(&mut writer, free).await;
         }
         self.remove_review().await;
@@ -219,12 +240,12 @@ impl StagedUpload for Upload {
 
     async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         self.is_reviewed.store(true, Ordering::Release);
-        self.store_for_review(&mut *self.writer().await?, guard).await
+        self.store_for_review(&mut *self.writer().await?, &self.guard(guard)).await
     }
 
     async fn end_review(&self, _verdict: Verdict, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         Ok(ReviewOutcome {
-            is_taken: self.home.store.head(&self.review_key(), guard).await?.is_none(),
+            is_taken: self.home.store.head(&self.review_key(), &self.guard(guard)).await?.is_none(),
             ..ReviewOutcome::default()
         })
     }
@@ -235,7 +256,7 @@ impl StagedUpload for Upload {
 
     async fn remove_source(&self, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         let mut writer = self.writer.lock().await;
-        let removed = self.home.remove_source(&writer.draft, guard).await;
+        let removed = self.home.remove_source(&writer.draft, writer.size, guard).await;
         let _ = self.erase_record(&mut writer, guard).await;
         removed
     }
@@ -243,7 +264,9 @@ impl StagedUpload for Upload {
     async fn unstored_attributes(&self) -> Option<SetStat> {
         let (writer, visible) = (self.writer.lock().await, self.visible());
         let (times, mode) = (visible.attributes.time.map(|time| (time, time)), Some(self.home.stat_of(&visible).mode));
-        (writer.draft.attributes != visible.attributes).then_some(SetStat { times, mode, ..SetStat::default() })
+        let stored = &writer.draft.attributes;
+        let differs = stored.time != visible.attributes.time || stored.no_write != visible.attributes.no_write;
+        differs.then_some(SetStat { times, mode, ..SetStat::default() })
     }
 
     async fn discard(&self) -> VfsResult<()> {

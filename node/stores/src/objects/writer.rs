@@ -9,12 +9,12 @@ use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use tokio::task::JoinSet;
 
-use super::home::ObjectRoot;
+use super::home::{ObjectRoot, is_internal};
 use crate::call::unless_stopped;
 use crate::http::unknown_outcome;
 use crate::memory::OverBudgetPermit;
 use crate::part::{Part, SMALL_UPLOAD_BYTES};
-use crate::store::{Draft, Object};
+use crate::store::{Draft, Object, StoredPart};
 
 /// The tolerance for out-of-order WRITEs. Once a WRITE begins this many bytes after an incomplete part, that part is
 /// sent as it is. The value matches the 16 MiB that OpenSSH keeps in flight.
@@ -37,11 +37,16 @@ pub struct Writer {
     pub base: Option<Object>,
     /// If the upload starts from an existing file, how many of that file's leading bytes have not been truncated away.
     inherited: u64,
+    /// Whether the first write began at the first byte, as with `scp`. The base is then read only when it is needed.
+    is_overwriting: bool,
+    /// Whether the store copies the parts that come from the base.
+    copies: bool,
+    pub has_unchecked_parts: bool,
     part_size: u64,
     /// The ETag or equivalent of each part that was sent. An entry is empty until the store has confirmed its part.
     pub tags: Vec<String>,
     open: BTreeMap<usize, Part>,
-    sending: JoinSet<VfsResult<(usize, String)>>,
+    sending: JoinSet<VfsResult<(usize, StoredPart)>>,
     permit: Option<OverBudgetPermit>,
 }
 
@@ -50,12 +55,15 @@ impl Writer {
         let (size, part_size) = (base.as_ref().map_or(0, |base| base.size), home.options.part_size);
         let (tags, open, sending) = Default::default();
         Writer {
+            copies: home.store.capabilities().copies,
             home,
             draft,
             is_begun: false,
             size,
             base,
             inherited: size,
+            is_overwriting: false,
+            has_unchecked_parts: false,
             part_size,
             tags,
             open,
@@ -95,6 +103,9 @@ impl Writer {
     pub async fn write(&mut self, mut offset: u64, mut data: &[u8], guard: &GuardRef) -> VfsResult<()> {
         let end = offset + data.len() as u64;
         self.check(offset..end.max(self.size))?;
+        self.check_sent_parts()?;
+        self.is_overwriting |= offset == 0 && self.unchanged().is_some();
+
         if end > SMALL_UPLOAD_BYTES
             && self.home.memory.is_full()
             && self.permit.as_ref().is_none_or(OverBudgetPermit::is_closed)
@@ -109,7 +120,10 @@ impl Writer {
             let span = self.span(number);
             if span.contains(&offset) {
                 let (here, rest) = data.split_at(data.len().min((span.end - offset) as usize));
-                self.part(number, guard).await?.write((offset - span.start) as usize, here)?;
+                if !self.is_overwriting || self.part(number).has_many_gaps() {
+                    self.fill_from_base(number, guard).await?;
+                }
+                self.part(number).write((offset - span.start) as usize, here)?;
                 (offset, data, self.size) = (span.end, rest, self.size.max(end));
             }
             number += 1;
@@ -120,31 +134,36 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns whether the first unsent part is fully written and can be sent. Returns `false` for a part that was
-    /// prefilled from an existing file, because the client may still write to it.
+    /// Returns whether the first unsent part is fully written and can be sent. Returns `false` for a part within
+    /// an existing file, because the client may still write to it.
     fn is_front_done(&self) -> bool {
         let Range { start, end } = self.front();
         start >= self.inherited && self.open.get(&self.tags.len()).is_some_and(|part| part.is_whole(end - start))
     }
 
-    async fn part(&mut self, number: usize, guard: &GuardRef) -> VfsResult<&mut Part> {
-        let part = self.take_part(number, guard).await?;
-        Ok(self.open.entry(number).or_insert(part))
+    fn part(&mut self, number: usize) -> &mut Part {
+        let Range { start, end } = self.span(number);
+        self.open.entry(number).or_insert_with(|| {
+            let mut part = Part::new((end - start) as usize, self.home.memory.reserve(0));
+            if number > 0 {
+                part.reserve();
+            }
+            part
+        })
     }
 
-    async fn take_part(&mut self, number: usize, guard: &GuardRef) -> VfsResult<Part> {
-        if let Some(part) = self.open.remove(&number) {
-            return Ok(part);
+    /// Opens a part, and gives it the bytes of the base that the client has not overwritten.
+    async fn fill_from_base(&mut self, number: usize, guard: &GuardRef) -> VfsResult<()> {
+        let span = self.span(number);
+        let inherited = span.start..self.inherited.clamp(span.start, span.end);
+
+        if !self.part(number).covers((inherited.end - inherited.start) as usize)
+            && let Some(base) = &self.base
+        {
+            let old = self.home.store.read(base, inherited, guard).await?;
+            self.part(number).fill_from(&old)?;
         }
-        let Range { start, end } = self.span(number);
-        let mut part = Part::new((end - start) as usize, self.home.memory.reserve(0));
-        if number > 0 {
-            part.reserve();
-        }
-        if let Some(base) = self.base.as_ref().filter(|_| start < self.inherited) {
-            part.write(0, &self.home.store.read(base, start..end.min(self.inherited), guard).await?)?;
-        }
-        Ok(part)
+        Ok(())
     }
 
     /// Sets the file's size. If the file grows, the new bytes are zeros.
@@ -159,9 +178,13 @@ impl Writer {
     }
 
     /// Returns the upload's whole content, if all of it is still buffered in the first part.
-    pub fn content(&self) -> Option<&[u8]> {
+    pub async fn content(&mut self, guard: &GuardRef) -> VfsResult<Option<&[u8]>> {
+        if self.open.contains_key(&0) {
+            self.fill_from_base(0, guard).await?;
+        }
+
         let first = self.open.get(&0).filter(|part| part.is_whole(self.size));
-        first.map(Part::as_ref).or((self.size == 0).then_some(&[]))
+        Ok(first.map(Part::as_ref).or((self.size == 0).then_some(&[])))
     }
 
     /// On the first call, starts the multipart upload and stores a JSON record by which other nodes can abort it. The
@@ -187,14 +210,14 @@ impl Writer {
     async fn send(&mut self, range: Range<u64>, guard: &GuardRef) -> VfsResult<()> {
         let (number, length) = (self.tags.len(), range.end - range.start);
         let is_inherited = length > 0 && range.end <= self.inherited && !self.open.contains_key(&number);
-        let is_copied =
-            is_inherited && (self.home.store.capabilities().copies || self.part_size != self.home.options.part_size);
+        let is_copied = is_inherited && self.copies;
         let source =
             self.base.clone().filter(|base| is_copied && (base.size == length || base.size > MIN_RANGE_COPY_SIZE));
         let data = match source {
             Some(_) => Bytes::new(),
             None => {
-                let mut part = self.take_part(number, guard).await?;
+                self.fill_from_base(number, guard).await?;
+                let mut part = self.open.remove(&number).expect("the part was just opened");
                 part.fill(length as usize);
                 part.into_bytes()
             }
@@ -208,18 +231,15 @@ impl Writer {
         self.tags.push(String::new());
         let fits_in_memory = self.part_size == home.options.part_size;
         self.sending.spawn(async move {
-            let tag = match source {
+            let data = match source {
                 Some(source) => match home.store.copy_part(&draft, number, &source, range.clone(), &guard).await {
-                    Err(VfsError::Unsupported(_)) if fits_in_memory => {
-                        home.store
-                            .send_part(&draft, number, home.store.read(&source, range, &guard).await?, &guard)
-                            .await
-                    }
-                    copied => copied,
+                    Err(VfsError::Unsupported(_)) if fits_in_memory => home.store.read(&source, range, &guard).await?,
+                    copied => return Ok((number, copied?)),
                 },
-                None => home.store.send_part(&draft, number, data, &guard).await,
+                None => data,
             };
-            Ok((number, tag?))
+            let tag = home.store.send_part(&draft, number, data, &guard).await?;
+            Ok((number, StoredPart { tag, is_checked: true }))
         });
         Ok(())
     }
@@ -227,27 +247,49 @@ impl Writer {
     async fn await_parts(&mut self, left: usize) -> VfsResult<()> {
         while self.sending.len() > left {
             let Some(sent) = self.sending.join_next().await else { break };
-            let (number, tag) = sent.map_err(unknown_outcome)??;
-            self.tags[number] = tag;
+            self.note_part(sent.map_err(unknown_outcome)??);
         }
         Ok(())
     }
 
+    /// Reports a lost part at the next WRITE, because many clients ignore a failed CLOSE.
+    fn check_sent_parts(&mut self) -> VfsResult<()> {
+        while let Some(sent) = self.sending.try_join_next() {
+            self.note_part(sent.map_err(unknown_outcome)??);
+        }
+        self.home.store.check_draft(&self.draft)
+    }
+
+    fn note_part(&mut self, (number, part): (usize, StoredPart)) {
+        self.tags[number] = part.tag;
+        self.has_unchecked_parts |= !part.is_checked;
+    }
+
     /// Sends the remaining parts, so that the multipart upload can be completed.
     pub async fn finish(&mut self, guard: &GuardRef) -> VfsResult<()> {
+        if let Some(base) = self.unchanged()
+            && !is_internal(&base.key)
+        {
+            let tags = self.home.store.tags(base, guard).await?;
+            self.draft.attributes.foreign.extend(tags);
+        }
+
         if let Some(link) = self.unchanged().and_then(|base| self.home.store.link(base)) {
             self.begin(guard).await?;
             self.tags.push(link);
             return self.home.store.seal(&self.draft, &self.tags, guard).await;
         }
-        if self.unchanged().is_some() && self.home.store.capabilities().copies {
-            self.part_size = COPIED_PART.max(self.size.div_ceil(self.home.store.capabilities().max_parts as u64));
+        if self.unchanged().is_some() && self.copies {
+            let least = self.size.div_ceil(self.home.store.capabilities().max_parts as u64);
+            self.part_size = self.part_size.max(COPIED_PART).max(least);
             match self.send_rest(guard).await {
-                // The store cannot copy parts, so the file passes through this node.
+                // The store has made no right copy, so the file passes through this node.
                 Err(VfsError::Unsupported(_)) => self.stop().await,
                 sent => return sent,
             }
             (self.tags, self.part_size) = (Vec::new(), self.home.options.part_size);
+            self.copies = false;
+            self.has_unchecked_parts = false;
         }
         self.send_rest(guard).await
     }

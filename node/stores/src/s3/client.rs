@@ -13,18 +13,20 @@ use reqsign_core::{Context, Signer};
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 
+use super::probe::ProbedBuckets;
 use super::settings::{S3Secrets, S3Settings};
 use super::{credentials, xml};
-use crate::call::{STORAGE_CLASS, Server, StoreRequest, StoreResponse};
+use crate::call::{Server, StoreRequest, StoreResponse, TRY_AGAIN, md5_of};
 use crate::http::{Http, unknown_outcome};
-use crate::part::SMALL_UPLOAD_BYTES;
+use crate::metadata::STORAGE_CLASS;
 use crate::store::{Conditions, Draft};
 
 /// A client for one S3 bucket.
 pub struct S3 {
     pub(super) settings: S3Settings,
     pub(super) probed: OnceCell<Conditions>,
-    url: String,
+    pub(super) buckets: ProbedBuckets,
+    pub(super) url: String,
     http: Http,
     context: Context,
     signer: Mutex<Option<Signer<Credential>>>,
@@ -36,14 +38,20 @@ pub struct S3 {
 impl S3 {
     /// Creates a client. `http` connects to the bucket. `for_keys` fetches credentials from the services that the
     /// node's environment names.
-    pub fn new(settings: S3Settings, secrets: &S3Secrets, http: Http, for_keys: &Http) -> Result<Self, String> {
+    pub fn new(
+        settings: S3Settings,
+        secrets: &S3Secrets,
+        http: Http,
+        for_keys: &Http,
+        buckets: ProbedBuckets,
+    ) -> Result<Self, String> {
         let (url, context) = (settings.url()?, credentials::context(for_keys));
         let signer = Mutex::new(credentials::signer(&settings, secrets, &context)?);
         // Derive the key as SFTPGo does, so that its files can be read.
         let derive = |key: &[u8]| key.try_into().unwrap_or_else(|_| Sha256::digest(key).into());
         let customer_key = Some(secrets.sse_customer_key.as_bytes()).filter(|key| !key.is_empty()).map(derive);
         let probed = OnceCell::new_with(settings.no_conditions.then(Conditions::default));
-        Ok(S3 { settings, probed, url, http, context, signer, customer_key, copies_parts: true.into() })
+        Ok(S3 { settings, probed, buckets, url, http, context, signer, customer_key, copies_parts: true.into() })
     }
 
     pub(super) fn probed_conditions(&self) -> Conditions {
@@ -70,7 +78,6 @@ impl S3 {
         self.write_request(method, &draft.key)
             .header(STORAGE_CLASS, &self.settings.storage_class)
             .with_metadata(draft, "x-amz-meta-")
-            .header("content-type", content_type(draft).unwrap_or_default())
     }
 
     pub(super) fn part(&self, draft: &Draft, number: usize) -> StoreRequest {
@@ -80,25 +87,6 @@ impl S3 {
     pub(super) fn complete_request(&self, draft: &Draft, tags: &[String]) -> StoreRequest {
         self.keyed_request(Method::POST, &draft.key).query("uploadId", &draft.id).body(xml::parts(tags))
     }
-}
-
-/// Guesses the content type from the file extension. Returns `None` if the file is encrypted or another program has set
-/// a type.
-fn content_type(draft: &Draft) -> Option<&'static str> {
-    let guess = |key: &str| mime_guess::from_path(key).first_raw();
-    let of_source = draft.source.as_ref().and_then(|(key, _)| guess(key));
-    let is_chosen = |(name, value): &(String, String)| {
-        name == "content-type" && !value.ends_with("/octet-stream") && Some(&**value) != of_source
-    };
-    guess(&draft.key).filter(|_| !draft.is_encrypted && !draft.attributes.foreign.iter().any(is_chosen))
-}
-
-/// Computes `Content-MD5`, with which the store detects a damaged body. Object Lock requires it.
-async fn content_md5(body: Bytes) -> VfsResult<http::HeaderValue> {
-    let is_small = body.len() as u64 <= SMALL_UPLOAD_BYTES;
-    let digest = move || BASE64_STANDARD.encode(md5::Md5::digest(body));
-    let text = if is_small { digest() } else { tokio::task::spawn_blocking(digest).await.map_err(unknown_outcome)? };
-    text.parse().map_err(unknown_outcome)
 }
 
 impl S3 {
@@ -124,11 +112,13 @@ impl Server for S3 {
     async fn build_request(&self, call: &StoreRequest) -> VfsResult<Request<Bytes>> {
         let ((mut head, body), signer) = (call.at(&self.url)?.into_parts(), self.signer.lock().clone());
         if !body.is_empty() || (head.method == Method::PUT && !head.headers.contains_key("x-amz-copy-source")) {
-            head.headers.insert("content-md5", content_md5(body.clone()).await?);
+            // Object Lock requires this header.
+            let checksum = BASE64_STANDARD.encode(md5_of(body.clone()).await?);
+            head.headers.insert("content-md5", checksum.parse().expect("Base64 fits a header"));
         }
         if let Some(signer) = signer {
             let signed = signer.sign(&mut head, None).await;
-            signed.map_err(|error| VfsError::StorageRefused(format!("no credentials for the store: {error}")))?;
+            signed.map_err(|error| unknown_outcome(format!("no credentials for the store: {error}")))?;
         }
         Ok(Request::from_parts(head, body))
     }
@@ -153,7 +143,7 @@ impl Server for S3 {
             "InvalidAccessKeyId" | "SignatureDoesNotMatch" => return refused("the access key or its secret is wrong"),
             "RequestTimeTooSkewed" => return refused("this machine's clock and the store's differ too much"),
             "PermanentRedirect" | "AuthorizationHeaderMalformed" => return refused("the bucket is in another region"),
-            "SlowDown" => response.status = 429,
+            "SlowDown" | "BadDigest" | "IncompleteBody" | "OperationAborted" => response.status = TRY_AGAIN,
             "RequestTimeout" => response.status = 408,
             "PreconditionFailed" => response.status = 412,
             code if !code.is_empty() && response.status == 200 => response.status = 500,

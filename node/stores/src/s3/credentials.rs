@@ -29,7 +29,7 @@ pub fn signer(
             return Err("access_key: give it and its secret, or say where credentials come from".into());
         }
         Credentials::Static => signer,
-        Credentials::Node => signer.with_credential_provider(DefaultCredentialProvider::new()),
+        Credentials::Node => signer.with_credential_provider(chain(context)),
         Credentials::Ec2 => signer.with_credential_provider(IMDSv2CredentialProvider::new()),
         Credentials::Ecs => signer.with_credential_provider(ECSCredentialProvider::new()),
         Credentials::WebIdentity => signer.with_credential_provider(
@@ -44,6 +44,21 @@ pub fn signer(
     let role =
         AssumeRoleCredentialProvider::new(settings.role_arn.clone(), for_sts).with_role_session_name("flotilla".into());
     Ok(Some(signer.with_credential_provider(role.with_region(region.into()).with_regional_sts_endpoint())))
+}
+
+/// Builds AWS's usual chain. It ends at the role that the environment names, because reqsign would answer that role's
+/// failure with the machine's role.
+fn chain(context: &Context) -> DefaultCredentialProvider {
+    let is_set = |name| context.env_var(name).is_some_and(|value| !value.is_empty());
+    let chain = DefaultCredentialProvider::builder();
+
+    if is_set("AWS_WEB_IDENTITY_TOKEN_FILE") && is_set("AWS_ROLE_ARN") {
+        chain.no_ecs().no_imds().build()
+    } else if is_set("AWS_CONTAINER_CREDENTIALS_FULL_URI") || is_set("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
+        chain.no_imds().build()
+    } else {
+        chain.build()
+    }
 }
 
 #[derive(Clone)]

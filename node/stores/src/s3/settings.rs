@@ -56,6 +56,11 @@ impl S3Settings {
         if self.region.is_empty() { "us-east-1" } else { &self.region }
     }
 
+    /// R2 would refuse unequal parts only at the end of an upload.
+    pub(super) fn has_equal_parts(&self) -> bool {
+        self.equal_parts || self.endpoint.contains(".r2.cloudflarestorage.com")
+    }
+
     /// Returns the bucket's URL. An error begins with the name of the invalid setting.
     pub(super) fn url(&self) -> Result<String, String> {
         let (bucket, region) = (&self.bucket, self.region());

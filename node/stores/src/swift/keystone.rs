@@ -6,13 +6,30 @@ use serde_json::{Value, json};
 use super::settings::SwiftSettings;
 use crate::call::{StoreRequest, StoreResponse};
 
-/// The token and storage URL from a successful login.
+/// The result of a successful login.
 #[derive(Clone)]
 pub struct AuthToken {
     pub url: String,
     pub token: String,
     /// The username as the service spells it. Other spellings may log in as the same user.
     pub username: String,
+    /// The part of that name which all users of the account share.
+    pub tenant: String,
+}
+
+impl AuthToken {
+    /// Identifies the Swift account, whichever proxy it is reached through.
+    pub fn account(&self) -> String {
+        match self.end_of_url() {
+            // Ceph gives all accounts the same URL.
+            "v1" => format!("v1/{}", self.tenant),
+            account => account.to_owned(),
+        }
+    }
+
+    pub fn end_of_url(&self) -> &str {
+        self.url.rsplit('/').next().unwrap_or_default()
+    }
 }
 
 pub fn request(settings: &SwiftSettings, password: &str) -> StoreRequest {
@@ -68,5 +85,6 @@ pub fn parse_token(settings: &SwiftSettings, response: &StoreResponse) -> Option
         url: url.into(),
         token: token.into(),
         username: [spelt(tenant)?, spelt(user)?].join(&settings.tenant_separator),
+        tenant: spelt(tenant)?,
     })
 }

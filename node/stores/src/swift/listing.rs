@@ -6,8 +6,12 @@ use http::Method;
 use serde::Deserialize;
 
 use super::client::Swift;
-use crate::call::{StoreRequest, StoreResponse, is_folder_type, listed_time};
+use crate::call::{StoreRequest, StoreResponse, listed_time};
+use crate::metadata::is_folder_type;
 use crate::store::{Layout, Listing, Object, Page, Store};
+
+/// The MD5 of no bytes. Ceph lists it for each large object, beside a wrong size.
+const EMPTY_HASH: &str = "d41d8cd98f00b204e9800998ecf8427e";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -15,6 +19,7 @@ struct Entry {
     #[serde(alias = "subdir")]
     name: String,
     bytes: u64,
+    hash: String,
     content_type: String,
     last_modified: String,
 }
@@ -27,7 +32,8 @@ impl Entry {
         }
         // Round up, as HEAD does.
         let modified = time.timestamp() + i64::from(time.timestamp_subsec_nanos() > 0);
-        Object { key, size: self.bytes, modified, ..Object::default() }
+        let size = if self.hash == EMPTY_HASH { 0 } else { self.bytes };
+        Object { key, size, modified, ..Object::default() }
     }
 }
 
@@ -52,12 +58,25 @@ impl Swift {
         let response = call.send(self, guard).await?.unless(&[204, 404])?;
         let response = response.filter(|response| container.is_empty() || self.has_policy(response));
         let entries: Vec<Entry> = response.map_or(Ok(Vec::new()), |response| response.json())?;
-        let next = entries.last().filter(|_| entries.len() >= listing.limit).map(|last| last.name.clone());
+        // Only an empty page ends a listing, because a server may send fewer entries than it was asked for.
+        let next = entries.last().map(|last| last.name.clone());
         if container.is_empty() {
             return Ok(Page { objects: entries.iter().map(|entry| Object::folder(&entry.name)).collect(), next });
         }
         let objects = entries.into_iter().map(|entry| entry.object(container));
         Ok(Page { objects: objects.filter(|object| !(listing.is_recursive && object.is_folder)).collect(), next })
+    }
+
+    /// Gives a scan the sizes of static large objects that are listed as empty. A dynamic one counts by its segments.
+    pub(super) async fn with_counted_sizes(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
+        let look = |listed: Object| async move {
+            if listed.is_folder || listed.size > 0 {
+                return Ok(listed);
+            }
+            let found = self.head(&listed.key, guard).await?;
+            Ok(found.filter(|found| matches!(found.layout, Layout::StaticManifest)).unwrap_or(listed))
+        };
+        futures::stream::iter(objects).map(look).buffered(32).try_collect().await
     }
 
     /// Fills in the details that a Swift listing lacks with HEAD requests: the sizes of dynamic large objects, which

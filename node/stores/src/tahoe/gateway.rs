@@ -69,7 +69,10 @@ impl Tahoe {
         children.retain(|child| is_wanted(&child.key));
         // A folder's listing omits the sizes of mutable files.
         for mutable in children.iter_mut().filter(|child| child.is_shared) {
-            mutable.size = StoreRequest::new(Method::HEAD, &mutable.tag).send(self, guard).await?.ok()?.size()?;
+            match StoreRequest::new(Method::HEAD, &mutable.tag).send(self, guard).await?.unless(&[410])? {
+                Some(response) => mutable.size = response.size()?,
+                None => mutable.is_unreadable = true,
+            }
         }
         Ok(children)
     }
@@ -87,9 +90,12 @@ impl Server for Tahoe {
 
     async fn inspect_response(&self, _method: &Method, response: &mut StoreResponse) -> VfsResult<bool> {
         match response.status {
-            410 => Err(crate::http::unknown_outcome("the grid has too few shares of it")),
-            500 if String::from_utf8_lossy(&response.body).contains("NotWriteableError") => Err(VfsError::Denied),
-            _ => Ok(false),
+            410 => response.code = "(the grid has too few shares of it)".into(),
+            500 if String::from_utf8_lossy(&response.body).contains("NotWriteableError") => {
+                return Err(VfsError::Denied);
+            }
+            _ => {}
         }
+        Ok(false)
     }
 }

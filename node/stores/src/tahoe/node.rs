@@ -45,6 +45,7 @@ pub fn children(key: &str, response: &StoreResponse) -> VfsResult<Vec<Object>> {
             layout: layout.clone(),
             is_foreign: stamp.is_null(),
             has_tags: false,
+            is_unreadable: false,
         })
     };
     Ok(folder.children.into_iter().filter_map(child).collect())

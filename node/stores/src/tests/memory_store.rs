@@ -10,7 +10,7 @@ use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use parking_lot::Mutex;
 
-use crate::store::{CHANGED, Conditions, CreateOutcome, Draft, Listing, Object, Page, Store, StoreCapabilities};
+use crate::store::{CHANGED, Conditions, Draft, Listing, Object, Page, Store, StoreCapabilities};
 
 /// The entries per page. It is small, so that most listings need several pages.
 const PAGE_SIZE: usize = 3;
@@ -186,13 +186,13 @@ impl Store for MemoryStore {
         self.erase_markers(key, guard).await
     }
 
-    async fn create(&self, draft: &Draft, data: Bytes, _: &GuardRef) -> VfsResult<CreateOutcome> {
+    async fn create(&self, draft: &Draft, data: Bytes, _: &GuardRef) -> VfsResult<bool> {
         self.serve(Request::Create, &draft.key, |contents| {
             if !contents.matches(&draft.key, None) {
-                return Ok(CreateOutcome::No);
+                return Ok(false);
             }
             contents.put(&draft.key, Some(&draft.stamp), data);
-            Ok(CreateOutcome::Yes)
+            Ok(true)
         })
     }
 

@@ -27,7 +27,7 @@ async fn an_upload_that_loses_a_race_replaces_and_credits_the_winner() {
 }
 
 #[tokio::test]
-async fn an_unanswered_create_succeeds_only_if_the_file_is_there() {
+async fn without_a_second_charge_an_unanswered_create_succeeds_only_if_the_file_is_there() {
     let home = Fixture::new().await;
     home.store.inject(Request::Create, Fault::LostReply);
     assert_eq!(home.publish(&home.stage("stored", b"data").await).await.unwrap(), Credit::None);
@@ -79,4 +79,19 @@ async fn an_edit_fails_if_its_base_was_replaced() {
     home.store.inject(Request::Commit, Fault::WriteBefore(b"newer"));
     assert!(matches!(home.publish(&edit).await, Err(VfsError::Invalid(_))));
     assert_eq!(home.store.content("home/f"), b"newer");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_is_repeated_for_the_retry_time_and_no_longer() {
+    // The pauses reach 2 to 4.4 s, so a minute has room for 19 to 38 attempts.
+    for (faults, is_stored) in [(15, true), (45, false)] {
+        let home = Fixture::new().await;
+        for _ in 0..faults {
+            home.store.inject(Request::Commit, Fault::LostRequest);
+        }
+
+        let upload = home.stage("f", &[1; 2 * PART_SIZE]).await;
+
+        assert_eq!(home.publish(&upload).await.is_ok(), is_stored);
+    }
 }

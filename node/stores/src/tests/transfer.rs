@@ -44,3 +44,30 @@ async fn a_write_into_a_sent_part_or_past_the_last_part_fails_the_upload() {
         home.store.assert_only(&[]);
     }
 }
+
+#[tokio::test]
+async fn an_edit_that_begins_at_the_first_byte_keeps_all_that_it_does_not_write() {
+    for seed in 0..200 {
+        let home = Fixture::new().await;
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut content = vec![0; 4 * PART_SIZE];
+        rng.fill(&mut content[..]);
+        home.store.put("home/f", &content);
+
+        let edit = home.stage_version("f").await;
+        for round in 0..8 {
+            let start = if round == 0 { 0 } else { rng.random_range(0..3 * PART_SIZE) };
+            let data = vec![round; rng.random_range(1..PART_SIZE)];
+            content[start..][..data.len()].copy_from_slice(&data);
+            edit.write(start as u64, data.into(), &home.guard).await.unwrap();
+        }
+        for _ in 0..2 {
+            content.resize(rng.random_range(0..5 * PART_SIZE), 0);
+            let size = Some(content.len() as u64);
+            edit.set_stat(SetStat { size, ..SetStat::default() }, &home.guard).await.unwrap();
+        }
+        home.publish(&edit).await.unwrap();
+
+        assert!(home.store.content("home/f") == content, "seed {seed}");
+    }
+}

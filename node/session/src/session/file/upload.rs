@@ -37,6 +37,7 @@ use crate::session::mount::{Change, Mount, ReadOnly, target_of};
 pub(crate) use checkpoint_timer::CheckpointTimer;
 pub(crate) use name::IfTaken;
 use note::NoteState;
+pub(crate) use publish_guard::PublishGuard;
 
 const AFTER_REVIEW: FileError = FileError::Unsupported("changing an upload that another handle has closed");
 pub(crate) const NO_EDITS: FileError = FileError::Unsupported("changing a stored file: upload it whole");

@@ -7,7 +7,7 @@ use flotilla_vfs::{Durability, FileKind, FileStat, GuardRef, ObjectOps, StagedUp
 
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::session::file::{PublishTarget, UploadQuota};
+use crate::session::file::{PublishGuard, PublishTarget, UploadQuota};
 use crate::session::mount::{Change, Mount};
 
 pub(super) struct ObjectRename<'a> {
@@ -118,7 +118,15 @@ impl ObjectRename<'_> {
         guard: &GuardRef,
     ) -> Result<(), FileError> {
         let (mount, account) = (self.mount, &self.change.account);
-        let (measuring, replaced) = (account.begin_capture(), copy.publish(Durability::Close, guard).await);
+        let guard: GuardRef = Arc::new(PublishGuard {
+            rights: Arc::clone(guard),
+            account: Arc::downgrade(account),
+            size,
+            is_exclusive: false,
+            further_charges: Default::default(),
+        });
+
+        let (measuring, replaced) = (account.begin_capture(), copy.publish(Durability::Close, &guard).await);
         if copy.is_published() {
             room.publish(size);
         }

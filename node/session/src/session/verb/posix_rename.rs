@@ -48,7 +48,7 @@ async fn rename_stored(
     replaced: Option<Arc<Upload>>,
 ) -> Result<(), FileError> {
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
-    if mount.root.has_objects() || !may_replace_anything(&mount.user()?, to) {
+    if !may_replace_anything(&mount.user()?, to) {
         authorize_replace(mount, work, &rights, to).await?;
     }
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;

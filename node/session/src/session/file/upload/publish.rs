@@ -185,6 +185,7 @@ impl Upload {
             account: Arc::downgrade(&change.account),
             size: self.size.load(Ordering::Acquire),
             is_exclusive: self.if_taken() != IfTaken::Replace,
+            further_charges: Default::default(),
         }))
     }
 

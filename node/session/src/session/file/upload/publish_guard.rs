@@ -1,11 +1,12 @@
 //! The permission, lease and quota checks that the storage calls while it gives an upload its final name.
 
 use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
 
-use crate::ledger::AccountHandle;
-use crate::session::mount::settle;
+use crate::ledger::{AccountHandle, Charge};
 
-pub(super) struct PublishGuard {
+pub(crate) struct PublishGuard {
     pub rights: GuardRef,
     /// The upload's quota account. The reference is weak, so that the session can release the account even if a storage
     /// retains this guard.
@@ -13,6 +14,9 @@ pub(super) struct PublishGuard {
     pub size: u64,
     /// Whether no file may be replaced.
     pub is_exclusive: bool,
+    /// The charges for repeated requests. They become usage only when the guard is dropped, because an earlier scan
+    /// would forget them.
+    pub further_charges: Mutex<Vec<Charge>>,
 }
 
 impl Guard for PublishGuard {
@@ -31,14 +35,20 @@ impl Guard for PublishGuard {
         self.rights.may_use(name, how, real)
     }
 
-    /// Charges the file's size to the quota again when the storage repeats an upload request. Returns `false` if too
-    /// little quota is available. The extra usage stays counted until a scan recounts the account.
-    fn charge_again(&self) -> bool {
-        let Some(account) = self.account.upgrade() else { return false };
-        let charge = account.charge();
-        let fits = charge.try_raise_to(self.size, 1);
-        account.mark();
-        settle(Some(charge));
-        fits
+    fn charge_again(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async {
+            let Some(account) = self.account.upgrade() else { return false };
+            let charge = account.charge();
+            let fits = charge.raise_to(self.size, 1, &self.rights).await.is_ok();
+
+            self.further_charges.lock().push(charge);
+            fits
+        })
+    }
+
+    fn is_short_of_quota(&self) -> bool {
+        let Some(account) = self.account.upgrade() else { return true };
+        let room = account.remaining_quota();
+        room.bytes.is_some_and(|bytes| bytes.left < self.size) || room.files.is_some_and(|files| files.left == 0)
     }
 }

@@ -1,0 +1,62 @@
+"""Counts the requests to a bucket."""
+
+import os
+
+import pytest
+from support.cluster import MIB
+from support.proxy import lose_answer
+
+
+def requests_of(user, work, *arguments):
+    user.proxy.seen.clear()
+    work(*arguments)
+    return [line for line, _ in user.proxy.seen]
+
+
+def test_small_files_cost_what_the_manual_says(s3, user_on, order):
+    user = user_on(s3)
+    user.client().write("in/first", b"x")
+    scripts = [f"put {order} in/f", f"put {order} in/f", "get in/f /dev/null", f"put {order} in/t\nrename in/t in/r"]
+
+    # A login and its first change each cost a request of their own.
+    begin = f"put {order} in/first\n"
+    base = len(requests_of(user, user.cluster.sftp, user.name, begin))
+    counts = [len(requests_of(user, user.cluster.sftp, user.name, begin + script)) - base for script in scripts]
+
+    assert counts == [6, 10, 5, 20]
+
+
+def test_a_folder_can_be_entered_although_a_file_has_its_name(swift_as_s3, user_on, tmp_path):
+    """This is what the listing beside each STAT and OPEN is for."""
+    user = user_on(swift_as_s3)
+    swift_as_s3.put(user.place, "orders.zip", b"archive")
+    swift_as_s3.put(user.place, "orders.zip/order", b"unpacked")
+
+    user.cluster.sftp(user.name, f"get -r orders.zip {tmp_path}\ncd orders.zip")
+
+    assert (tmp_path / "orders.zip/order").read_bytes() == b"unpacked"
+    pytest.raises(OSError, user.client().open, "orders.zip", "w")
+
+
+@pytest.mark.long
+def test_scp_downloads_nothing_of_the_file_that_it_replaces(s3, user_on, order):
+    user = user_on(s3)
+    sftp = user.client()
+    s3.put(user.place, "f", bytes(10 * MIB))
+
+    for size in [26 * MIB, 9 * MIB + 1]:
+        order.write_bytes(os.urandom(size))
+        assert f"GET /bucket/{user.place}/f" not in requests_of(user, user.scp, order, "f")
+        assert sftp.read("f") == order.read_bytes()
+
+
+def test_a_probe_outlasts_lost_answers_and_serves_all_users_of_the_bucket(s3, user_on):
+    first = user_on(s3)
+    second = user_on(s3, {"endpoint": first.proxy.url})
+    first.proxy.once(r"PUT \S*/probe-\w+-\w+$", lose_answer)
+    first.proxy.once(r"POST \S*/probe-\w+\?uploadId", lose_answer)
+    first.client().write("f", b"x")
+
+    sent = requests_of(first, second.client().write, "f", b"x")
+
+    assert [line for line in sent if line.startswith("PUT")] == [f"PUT /bucket/{second.place}/f"]

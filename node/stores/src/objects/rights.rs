@@ -1,0 +1,98 @@
+//! Finds out what a store's credentials may do, so that an upload is refused at OPEN and not at CLOSE.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::home::ObjectRoot;
+use crate::store::{Conditions, split};
+
+/// How long a folder counts as writable after a check.
+const CHECK_LIFETIME: Duration = Duration::from_secs(600);
+const MAX_FOLDERS: usize = 4_096;
+
+/// The time of the last passed check of each folder.
+pub type WritableFolders = Mutex<HashMap<String, Instant>>;
+
+impl ObjectRoot {
+    /// Returns the conditions that the store checks. A root whose credentials may not probe them does without.
+    pub async fn conditions(&self, guard: &GuardRef) -> VfsResult<Conditions> {
+        if !self.is_probe_denied.load(Ordering::Relaxed) {
+            match self.store.conditions(&self.internal, guard).await {
+                Err(VfsError::Denied) => self.is_probe_denied.store(true, Ordering::Relaxed),
+                probed => return probed,
+            }
+        }
+        Ok(Conditions::default())
+    }
+
+    /// Fails unless the credentials may store a file at `key`, and the record of its upload.
+    pub async fn check_rights(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        let scratch = self.scratch_key();
+        let (file, record) = tokio::join!(self.check_writable(key, guard), self.check_writable(&scratch, guard));
+        file.and(record)?;
+
+        self.conditions(guard).await.map(drop)
+    }
+
+    async fn check_writable(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        let folder = split(key).0;
+        if self.writable.lock().get(folder).is_some_and(|checked| checked.elapsed() < CHECK_LIFETIME) {
+            return Ok(());
+        }
+
+        self.store.try_write(key, guard).await?;
+
+        let mut writable = self.writable.lock();
+        if writable.len() >= MAX_FOLDERS {
+            writable.clear();
+        }
+        writable.insert(folder.to_owned(), Instant::now());
+        Ok(())
+    }
+
+    /// Makes the next upload beside `key` ask the store again.
+    pub fn forget_rights(&self, key: &str) {
+        let mut writable = self.writable.lock();
+        writable.remove(split(key).0);
+        writable.remove(split(&self.scratch_key()).0);
+    }
+
+    /// Describes a right that uploads lack, whatever their folder is.
+    pub async fn missing_right(&self, guard: &GuardRef) -> VfsResult<Option<String>> {
+        let key = self.scratch_key();
+        match self.store.check_key(&key, guard).await {
+            // The first login or upload makes the folder.
+            Err(VfsError::NotFound | VfsError::Denied) => {}
+            checked => checked?,
+        }
+
+        let internal = &self.internal;
+        let problem = match self.store.try_write(&key, guard).await {
+            Err(VfsError::Denied) => format!(
+                "the keys may only read below {internal}, where uploads keep their records, so all uploads are \
+                 refused: on S3, allow s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload there"
+            ),
+            Err(error) => return Err(error),
+            Ok(false) => "the keys may not abort uploads, so a node's death during an upload blocks this home: \
+                 allow s3:AbortMultipartUpload"
+                .into(),
+            Ok(true) => match self.store.erase(&key, guard).await {
+                Err(VfsError::Denied) => format!(
+                    "the keys may not delete below {internal}, so uploads leave empty objects, and appends may be \
+                     refused: allow s3:DeleteObject there"
+                ),
+                erased => return erased.map(|()| None),
+            },
+        };
+        Ok(Some(problem))
+    }
+
+    fn scratch_key(&self) -> String {
+        format!("{}probe-write", self.internal)
+    }
+}
