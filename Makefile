@@ -180,7 +180,7 @@ screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic,
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/screenshot.js $(MINUTES)
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/portal-screenshot.js
 
-test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
+test-stores: test-needs test-programs ## nodes on SeaweedFS, MinIO, Ceph, Swift and Tahoe-LAFS, with faults (needs micromamba and apt-get; KEYSTONE=1 adds Keystone)
 	jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 lint-java:
@@ -193,7 +193,7 @@ test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and 
 	jepsen/pytest.sh uploads $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-jobs: test-needs test-programs ## partners' jobs with real programs and faults, judged by exit codes and files, beside sshd (two minutes)
-	jepsen/pytest.sh jobs $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist worksteal $(ARGS)
+	jepsen/pytest.sh jobs $(TARGET)/debug/flotilla $(TARGET)/tmp -m 'not long' --numprocesses 2 --dist worksteal $(ARGS)
 
 SUITES ?= accounts automations folders imports logins portal rules
 test-accounts: test-needs test-programs ## users, automations, folders, imports, logins, the portal and rules, with real clients and servers (SUITES=portal: one of them)
@@ -207,7 +207,7 @@ test-shares: test-needs test-programs ## nodes on real NFS and SMB in virtual ma
 	jepsen/pytest.sh shares $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
-	jepsen/pytest.sh stores $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
+	jepsen/pytest.sh stores $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py bench_requests.py
 
 ssh-audit:       ## ssh-audit against a node: fails on anything beyond the accepted findings
 	$(CARGO) build --locked -p flotilla
@@ -267,7 +267,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds o
 	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/) | $(LONG_TESTS)'
 	$(NEXTEST) --profile models --filterset '$(LARGE_MODELS)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
-	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads test-jobs ARGS=
+	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads test-jobs ARGS="-m ''"
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 

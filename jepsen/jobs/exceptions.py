@@ -68,7 +68,9 @@ def is_disturbed(outcome: Outcome, _: Run) -> bool:
 
 
 def extends_stored_file(outcome: Outcome, run: Run) -> bool:
-    return outcome.scenario.job.task in ["append", "resume"] and run.has_met_file
+    if outcome.scenario.job.task not in ["append", "resume"] or not run.has_met_file:
+        return False
+    return bool(outcome.scenario.trouble) or resumes_other_file(outcome, run)
 
 
 KNOWN_FAULTS = [

@@ -3,10 +3,12 @@
 import contextlib
 import socket
 import threading
+import time
 from collections.abc import Callable
 
 # An encrypted CLOSE is shorter than this.
 SHORT_PACKET_BYTES = 200
+SLOW_BYTES_PER_SECOND = 20_000
 
 
 def in_background(work: Callable[..., None], *arguments: object) -> None:
@@ -33,6 +35,7 @@ class Line:
         # The client's and the server's end of the held connection.
         self.held: list[socket.socket] = []
         self.silent: list[socket.socket] = []
+        self.slow_until = 0.0
 
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
@@ -58,6 +61,8 @@ class Line:
                     self.is_held.set()
                     self.is_released.wait()
 
+                if time.monotonic() < self.slow_until:
+                    time.sleep(len(data) / SLOW_BYTES_PER_SECOND)
                 if source not in self.silent:
                     sink.sendall(data)
                 sent += len(data)

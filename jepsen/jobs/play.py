@@ -15,13 +15,15 @@ from pathlib import Path
 from line import Line
 from outcome import Outcome, Run, content_of
 from programs import NAME
-from scenarios import EXPORT_BYTES, SIZES, Scenario
+from scenarios import SIZES, Scenario
 from sites import Site
 
 # An account keeps only 16 parts.
 THREADS = 16
 # A node keeps an upload that has run for a second. The server may also let an overlapping job wait.
 PAUSE_SECONDS = 2
+# A Tahoe-LAFS gateway ends a request after 60 silent seconds.
+SLOW_SECONDS = 75
 RUN_SECONDS = 90
 
 
@@ -68,11 +70,11 @@ class Play:
         self.reader.mkdir(self.folder)
         if scenario.old_file:
             self.reader.write(self.target, self.make_export("o", SIZES[scenario.old_file]).read_bytes())
-        self.export = self.make_export("a", EXPORT_BYTES)
+        self.export = self.make_export("a", scenario.export_bytes)
 
         port = site.dying_port if scenario.trouble == "death" else site.balancer_port
         holds_close = scenario.moment == "close"
-        self.line = Line(port, EXPORT_BYTES if holds_close else EXPORT_BYTES // 2, holds_close)
+        self.line = Line(port, scenario.export_bytes if holds_close else scenario.export_bytes // 2, holds_close)
 
     def close(self) -> None:
         self.line.close()
@@ -107,8 +109,10 @@ class Play:
                 self.line.cut()
             case "collector":
                 self.collect()
+            case "slow":
+                self.line.slow_until = time.monotonic() + SLOW_SECONDS
             case "overlap":
-                running.append(self.start(job.command, self.make_export("b", EXPORT_BYTES)))
+                running.append(self.start(job.command, self.make_export("b", self.scenario.export_bytes)))
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     running[1].process.wait(2 * PAUSE_SECONDS)
 
@@ -133,7 +137,8 @@ class Play:
             "LOGIN": self.site.login,
             "PORT": str(self.line.port),
         }
-        words = ["timeout", "--signal", "KILL", str(RUN_SECONDS), "sh", "-c", command]
+        seconds = RUN_SECONDS + (SLOW_SECONDS if self.scenario.trouble == "slow" else 0)
+        words = ["timeout", "--signal", "KILL", str(seconds), "sh", "-c", command]
         has_met_file = self.has_file()
         with export.with_suffix(".log").open("w") as log:
             process = subprocess.Popen(words, env=values, stdin=subprocess.DEVNULL, stdout=log, stderr=log)

@@ -14,7 +14,7 @@ class Scenario:
     name: str
     # The size of the file that has the name at the start: a key of SIZES, or empty.
     old_file: str = ""
-    # What happens during the first run: `break`, `silence`, `death`, `overlap`, `collector`, or nothing.
+    # What happens during the first run: `break`, `silence`, `death`, `overlap`, `collector`, `slow`, or nothing.
     trouble: str = ""
     # When it happens: `early` within the first second, `late` after it, or at the `close` after the last byte.
     moment: str = "late"
@@ -22,6 +22,7 @@ class Scenario:
     is_emptied: bool = False
     # The size of the next run's export. Without one, only a failed run is repeated.
     new_export: str = ""
+    export_bytes: int = EXPORT_BYTES
 
     @property
     def job(self) -> Job:

@@ -77,12 +77,15 @@ class Nodes(Cluster):
         health_ports = [admin.rpartition(":")[2] for admin in self.admins]
         self.balancer_port = start_balancer(self, (DEPLOY / "haproxy.cfg").read_text(), proxied_ports, health_ports)
 
-    def site(self, mode: str, store: Any) -> Site:
+    def site(self, mode: str, store: Any, proxy_url: str = "") -> Site:
+        """With a proxy, only the partner reaches the store through it."""
         place = store.place()
         home = (
             {"filesystem": store.filesystem(place, store.url)} if store.url else {"home_dir": f"{store.folder}/{place}"}
         )
         partner = self.record(filters={"upload_mode": mode}, **home)
+        if proxy_url:
+            partner["filesystem"] = store.filesystem(place, proxy_url)
         reader = self.record(**home)
         for record in [partner, reader]:
             ok(self.rest("POST", "users", record))

@@ -10,9 +10,11 @@ from outcome import HALF_FILE, WRONG_SUCCESS
 from play import play_all
 from programs import JOBS
 from scenarios import Scenario, scenario_of
+from support.proxy import Proxy, unreliably
 
 FIRST_SEED = int(os.environ.get("FLOTILLA_SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FLOTILLA_SEEDS", len(JOBS))))
+STORES = ["s3", "minio", "ceph_s3", "swift", "ceph_swift", "tahoe"]
 
 
 def assert_none(outcomes):
@@ -29,15 +31,43 @@ def is_stuck(outcome):
     return outcome.scenario.job.task in ["put", "temporary"] and all(run.code != 0 for run in outcome.runs)
 
 
-@pytest.mark.parametrize("mode", [*MODES, "sshd"])
-def test_seeded_jobs_have_only_the_known_faults(site_for, mode):
-    outcomes = play_all(site_for(mode), [scenario_of(seed) for seed in SEEDS])
+def assert_only_known_faults(label, site, seeds):
+    outcomes = play_all(site, [scenario_of(seed) for seed in seeds])
 
     counts = Counter(kind for one in outcomes for kind, _ in one.faults())
-    print(f"{mode}: {len(outcomes)} jobs, {counts[WRONG_SUCCESS]} wrong successes, {counts[HALF_FILE]} half files")
+    print(f"{label}: {len(outcomes)} jobs, {counts[WRONG_SUCCESS]} wrong successes, {counts[HALF_FILE]} half files")
     for row, count in Counter(known.row() for one in outcomes for known in explanations(one) if known).items():
         print(f"{count:5} {row}")
     assert_none(one for one in outcomes if None in explanations(one) or is_stuck(one))
+
+
+def behind_faults(cluster, store):
+    proxy = Proxy(store.url)
+    proxy.usual = unreliably
+    return cluster.site("whole", store, proxy.url)
+
+
+@pytest.mark.parametrize("mode", [*MODES, "sshd"])
+def test_seeded_jobs_have_only_the_known_faults(site_for, mode):
+    assert_only_known_faults(mode, site_for(mode), SEEDS)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", STORES)
+def test_a_store_with_passing_faults_adds_none(request, cluster, name):
+    assert_only_known_faults(name, behind_faults(cluster, request.getfixturevalue(name)), SEEDS[:100])
+
+
+@pytest.mark.long
+def test_a_slow_client_loses_nothing_on_any_store(request, cluster, aside):
+    sites = [behind_faults(cluster, request.getfixturevalue(name)) for name in STORES if name != "tahoe"]
+    # The proxy waits for a whole body, and so would hide the gateway's timeout.
+    sites.append(cluster.site("whole", request.getfixturevalue("tahoe")))
+    slow = Scenario("curl put", trouble="slow", export_bytes=17 << 20)
+
+    plays = [aside(play_all, site, [slow]) for site in sites]
+
+    assert_none(one for play in plays for one in play.result() if one.faults() or one.runs[0].code != 0)
 
 
 def test_whole_joins_no_new_export_to_an_interrupted_one(site_for):
