@@ -116,3 +116,15 @@ def test_scp_finishes_a_failed_replacement_with_a_shorter_or_longer_file(name, r
         source.write_bytes(new := os.urandom(size))
         run("scp", "-s", *cluster.ssh_options(), source, f"{user.name}@127.0.0.1:f")
         assert user.client().read("f") == new
+
+
+@pytest.mark.parametrize("name", ["vault", "s3"])
+def test_scp_shortens_an_encrypted_file_to_whole_blocks(name, request, user_on, order):
+    user = user_on(request.getfixturevalue(name), encrypted=True)
+    sftp = user.client()
+    sftp.write("f", bytes(200_000))
+
+    for blocks in [2, 1]:
+        order.write_bytes(os.urandom(blocks << 16))
+        user.scp(order, "f")
+        assert sftp.read("f") == order.read_bytes()

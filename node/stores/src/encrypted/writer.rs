@@ -136,8 +136,11 @@ impl Writer {
     }
 
     async fn seal_whole_blocks(&mut self, guard: &GuardRef) -> VfsResult<()> {
-        let is_ready = |(number, part): &(&u64, &Part)| part.is_whole(BLOCK) && !is_last(**number, self.size);
-        let ready: Vec<u64> = self.open.iter().filter(is_ready).map(|(number, _)| *number).collect();
+        // The highest written block may become the last one, because `scp` sets the size only at the end.
+        let highest = self.open.keys().next_back().copied().unwrap_or_default();
+        let whole = self.open.range(..highest).filter(|(_, part)| part.is_whole(BLOCK));
+        let ready: Vec<u64> = whole.map(|(number, _)| *number).collect();
+
         for number in ready {
             self.seal_below(number.saturating_sub(BASE_WINDOW).min(self.inherited.div_ceil(BLOCK)), guard).await?;
             if self.is_in_store {
