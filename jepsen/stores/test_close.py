@@ -128,6 +128,21 @@ def test_a_close_outlasts_an_outage_that_makes_the_node_unready(s3, cluster_with
     assert s3.sizes(f"{place}/partner") == {"f": 7}
 
 
+@pytest.mark.parametrize("store", ["s3", "swift"], indirect=True)
+def test_a_store_that_was_full_at_a_close_refuses_at_open_until_it_has_room(store, user_on, order):
+    user = user_on(store)
+    user.curl(order, "first")
+    user.proxy.usual = lambda request: answer(507)(request) if request.body else request.forward()
+    pytest.raises(OSError, user.client().write, "f", b"x")
+
+    for name in ["f", "in/f"]:
+        pytest.raises(CommandFailed, user.curl, order, name)
+
+    user.proxy.usual = Request.forward
+    user.curl(order, "f")
+    user.assert_holds({"first": 7, "f": 7})
+
+
 def test_a_refused_part_fails_a_later_write(s3, user_on):
     user = user_on(s3)
     user.proxy.once(r"/f\?partNumber=1", answer(403, "AccessDenied"))

@@ -12,11 +12,11 @@ DELETE = ["s3:DeleteObject"]
 
 @pytest.fixture
 def user_who_may(minio, user_on):
-    """Makes a user who may read the whole home, and has more rights below some of its folders."""
+    """Makes a user who may read the home or a part of it, and has more rights below some of its folders."""
 
-    def make(actions, folders):
+    def make(actions, folders, readable=""):
         place = minio.place()
-        rights = [(["s3:ListBucket"], ""), (["s3:GetObject"], f"/{place}/*")]
+        rights = [(["s3:ListBucket"], ""), (["s3:GetObject"], f"/{place}/{readable}*")]
         rights += [(actions, f"/{place}/{folder}*") for folder in folders]
         policy = [{"Effect": "Allow", "Action": names, "Resource": f"arn:aws:s3:::bucket{at}"} for names, at in rights]
         return user_on(minio, minio.keys_with(policy), place=place)
@@ -41,6 +41,14 @@ def test_keys_for_one_folder_upload_there_and_are_refused_elsewhere(user_who_may
 
     assert user.warnings == []
     user.assert_holds({"in/f": 7})
+
+
+def test_keys_that_cannot_read_upload_a_large_file(user_who_may):
+    user = user_who_may(WRITE + DELETE, ["in/", ".flotilla/"], readable=".flotilla/")
+
+    user.client().write("in/f", bytes(9 * MIB))
+
+    user.assert_holds({"in/f": 9 * MIB})
 
 
 def test_keys_that_cannot_delete_upload_and_are_fenced(user_who_may, order):

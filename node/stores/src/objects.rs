@@ -53,6 +53,7 @@ impl ObjectStorage {
             memory,
             unconditional_since: Mutex::default(),
             writable: Mutex::default(),
+            refused_accounts: Mutex::default(),
         });
         Arc::new(ObjectStorage {
             name: name.to_owned(),

@@ -59,11 +59,14 @@ impl Store for S3 {
     }
 
     /// Begins and aborts a multipart upload. That needs the rights of a PUT, and causes no notification.
-    async fn try_write(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
+    async fn try_write(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<bool> {
         let mut draft = Draft { key: key.to_owned(), ..Draft::default() };
         draft.id = self.begin(&draft, guard).await?;
+        let sent = if data.is_empty() { Ok(()) } else { self.send_part(&draft, 0, data, guard).await.map(drop) };
+        let aborted = self.abort(&draft, &NoGuard::shared()).await;
 
-        match self.abort(&draft, &NoGuard::shared()).await {
+        sent?;
+        match aborted {
             Err(VfsError::Denied) => Ok(false),
             aborted => aborted.map(|()| true),
         }

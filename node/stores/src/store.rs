@@ -226,8 +226,8 @@ pub trait Store: Send + Sync + 'static {
     async fn check_key(&self, _key: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
-    /// Fails if the credentials may not write this key, and stores nothing. Returns whether they may abort an upload.
-    async fn try_write(&self, _key: &str, _guard: &GuardRef) -> VfsResult<bool> {
+    /// Fails if the store would refuse `data` at this key, and keeps nothing. Returns whether uploads may be aborted.
+    async fn try_write(&self, _key: &str, _data: Bytes, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(true)
     }
 

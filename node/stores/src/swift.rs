@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_vfs::{GuardRef, VfsError, VfsResult};
+use flotilla_vfs::{GuardRef, NoGuard, VfsError, VfsResult};
 use http::Method;
 use serde_json::json;
 
@@ -106,9 +106,14 @@ impl Store for Swift {
         Ok(())
     }
 
-    /// Deletes a name that no object has. One right covers PUT and DELETE in a whole container.
-    async fn try_write(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
-        self.erase(&format!("{}/{INTERNAL_DIR}/probe-write", container_of(key)), guard).await?;
+    /// Uses a hidden name. One right covers PUT and DELETE in a whole container.
+    async fn try_write(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<bool> {
+        let hidden = format!("{}/{INTERNAL_DIR}/probe-write", container_of(key));
+        if !data.is_empty() {
+            self.save(&hidden, data, guard).await?;
+        }
+
+        self.erase(&hidden, &NoGuard::shared()).await?;
         self.claim_internal_container(guard).await.map(|()| true)
     }
 

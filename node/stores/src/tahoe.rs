@@ -75,7 +75,7 @@ impl Store for Tahoe {
         check_folder(&node::capability(response.unless(&[400])?.ok_or(VfsError::NotDirectory)?)?)
     }
 
-    async fn try_write(&self, _key: &str, _guard: &GuardRef) -> VfsResult<bool> {
+    async fn try_write(&self, _key: &str, _data: Bytes, _guard: &GuardRef) -> VfsResult<bool> {
         check_folder(&self.path("")).map(|()| true)
     }
 

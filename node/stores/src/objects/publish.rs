@@ -44,6 +44,14 @@ type ReplaceResult = VfsResult<Option<Box<dyn CapturedFile>>>;
 
 impl Publisher<'_> {
     pub async fn run(&mut self) -> ReplaceResult {
+        let replaced = self.publish().await;
+        if let Err(VfsError::Denied | VfsError::NoSpace | VfsError::StorageRefused(_)) = &replaced {
+            self.writer.home.note_refusal(&self.writer.draft.key);
+        }
+        replaced
+    }
+
+    async fn publish(&mut self) -> ReplaceResult {
         let draft = &self.writer.draft;
         if self.replace_policy == ReplacePolicy::Base
             && self.writer.unchanged().is_some_and(|base| base.attributes == draft.attributes)
@@ -148,13 +156,14 @@ impl Publisher<'_> {
         // The file is published, so a cut must not make it count as failed.
         let uncut = UploadGuard::around(&NoGuard::shared(), self.guard.retry_time());
         let is_rename = draft.source.is_some();
-        let stored = match home.store.head(&draft.key, &uncut).await? {
-            Some(found) if found.stamp == draft.stamp => found,
+        let stored = match home.store.head(&draft.key, &uncut).await {
+            Ok(Some(found)) if found.stamp == draft.stamp => found,
             _ if is_rename && *has_unchecked_parts => {
                 return Err(unknown_outcome("the copy could not be checked, so the old name stays"));
             }
-            // A collector may have taken the file, and the store has confirmed each of its parts.
-            _ => return Ok(()),
+            // The store has confirmed each part. A collector may have taken the file, or the keys may only write.
+            Ok(_) | Err(VfsError::Denied) => return Ok(()),
+            Err(error) => return Err(error),
         };
 
         let fault = if stored.size != *size {

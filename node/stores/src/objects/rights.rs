@@ -1,9 +1,10 @@
-//! Finds out what a store's credentials may do, so that an upload is refused at OPEN and not at CLOSE.
+//! Finds out whether a store will take an upload, so that a refusal comes at OPEN and not at CLOSE.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -14,6 +15,8 @@ use crate::store::{Conditions, split};
 /// How long a folder counts as writable after a check.
 const CHECK_LIFETIME: Duration = Duration::from_secs(600);
 const MAX_FOLDERS: usize = 4_096;
+/// The room that a store must have after it has refused an upload.
+const TEST_BYTES: usize = 1 << 20;
 
 /// The time of the last passed check of each folder.
 pub type WritableFolders = Mutex<HashMap<String, Instant>>;
@@ -36,6 +39,12 @@ impl ObjectRoot {
         let (file, record) = tokio::join!(self.check_writable(key, guard), self.check_writable(&scratch, guard));
         file.and(record)?;
 
+        // A full store refuses only requests with data.
+        if self.refused_accounts.lock().contains(&self.account) {
+            self.store.try_write(key, vec![0; TEST_BYTES].into(), guard).await?;
+            self.refused_accounts.lock().remove(&self.account);
+        }
+
         self.conditions(guard).await.map(drop)
     }
 
@@ -45,7 +54,7 @@ impl ObjectRoot {
             return Ok(());
         }
 
-        self.store.try_write(key, guard).await?;
+        self.store.try_write(key, Bytes::new(), guard).await?;
 
         let mut writable = self.writable.lock();
         if writable.len() >= MAX_FOLDERS {
@@ -55,8 +64,10 @@ impl ObjectRoot {
         Ok(())
     }
 
-    /// Makes the next upload beside `key` ask the store again.
-    pub fn forget_rights(&self, key: &str) {
+    /// Makes the next uploads ask the store at OPEN, after it has refused one to `key` at CLOSE.
+    pub fn note_refusal(&self, key: &str) {
+        self.refused_accounts.lock().insert(self.account);
+
         let mut writable = self.writable.lock();
         writable.remove(split(key).0);
         writable.remove(split(&self.scratch_key()).0);
@@ -72,7 +83,7 @@ impl ObjectRoot {
         }
 
         let internal = &self.internal;
-        let problem = match self.store.try_write(&key, guard).await {
+        let problem = match self.store.try_write(&key, Bytes::new(), guard).await {
             Err(VfsError::Denied) => format!(
                 "the keys may only read below {internal}, where uploads keep their records, so all uploads are \
                  refused: on S3, allow s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload there"

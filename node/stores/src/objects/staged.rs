@@ -219,9 +219,6 @@ impl StagedUpload for Upload {
         let is_sure = publishing.unanswered == 0;
         let has_failed_check = replaced.as_ref().is_err_and(VfsError::follows_change);
         self.is_published.store(replaced.is_ok() || has_failed_check || !is_sure, Ordering::Release);
-        if replaced.is_err() {
-            self.home.forget_rights(&writer.draft.key);
-        }
 
         writer.stop().await;
         // The fence handles a failed cleanup, and a rename that may be half done.
