@@ -44,7 +44,7 @@ def report(server, proxy, cluster, port, name, source):
 
     def sftp(script):
         soon(lambda: socket.create_connection(("127.0.0.1", port)).close())
-        run("sftp", "-P", port, *cluster.ssh_options(), "-b", "-", f"{name}@127.0.0.1", input=script)
+        run("sftp", f"-oPort={port}", *cluster.ssh_options(), "-b", "-", f"{name}@127.0.0.1", input=script)
 
     proxy.usual = delay
     sftp(f"mkdir in\nput {source} in/first")

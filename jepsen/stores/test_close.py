@@ -143,6 +143,18 @@ def test_a_store_that_was_full_at_a_close_refuses_at_open_until_it_has_room(stor
     user.assert_holds({"first": 7, "f": 7})
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("size", [700_000, 1_500_000])
+def test_a_nearly_full_container_refuses_the_next_upload_at_open(ceph_swift, user_on, order, size):
+    user = user_on(ceph_swift)
+    ceph_swift.ask("POST", user.place, x_container_meta_quota_bytes="1300000")
+    order.write_bytes(bytes(size))
+
+    pytest.raises(OSError, user.client().write, "f", bytes(size))
+
+    pytest.raises(CommandFailed, user.curl, order, "f")
+
+
 def test_a_refused_part_fails_a_later_write(s3, user_on):
     user = user_on(s3)
     user.proxy.once(r"/f\?partNumber=1", answer(403, "AccessDenied"))

@@ -53,7 +53,7 @@ impl ObjectStorage {
             memory,
             unconditional_since: Mutex::default(),
             writable: Mutex::default(),
-            refused_accounts: Mutex::default(),
+            refused_sizes: Mutex::default(),
         });
         Arc::new(ObjectStorage {
             name: name.to_owned(),
@@ -157,14 +157,8 @@ impl Storage for ObjectStorage {
     }
 
     async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
-        Ok(self
-            .home(path, account)
-            .await?
-            .staged_keys(guard)
-            .await?
-            .into_keys()
-            .filter(|epoch| is_over(*epoch))
-            .collect())
+        let staged = self.home(path, account).await?.staged_keys(guard).await?;
+        Ok(staged.into_keys().filter(|epoch| is_over(*epoch)).collect())
     }
 
     async fn forget(&self, _account: u64, _guard: &GuardRef) -> VfsResult<()> {

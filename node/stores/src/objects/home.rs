@@ -1,6 +1,6 @@
 //! An account's root in a store. Maps paths to keys and looks up objects.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -46,8 +46,8 @@ pub struct Shared {
     /// the wait, because such uploads can overwrite each other unnoticed. Requesting the scan removes the entry.
     pub unconditional_since: Mutex<HashMap<u64, Instant>>,
     pub writable: WritableFolders,
-    /// The accounts for which the store has refused an upload, and has passed no test since.
-    pub refused_accounts: Mutex<HashSet<u64>>,
+    /// The size of each account's last upload that the store has refused, unless it has passed a test since.
+    pub refused_sizes: Mutex<HashMap<u64, u64>>,
 }
 
 #[derive(Clone)]

@@ -46,7 +46,7 @@ impl Publisher<'_> {
     pub async fn run(&mut self) -> ReplaceResult {
         let replaced = self.publish().await;
         if let Err(VfsError::Denied | VfsError::NoSpace | VfsError::StorageRefused(_)) = &replaced {
-            self.writer.home.note_refusal(&self.writer.draft.key);
+            self.writer.home.note_refusal(&self.writer.draft.key, self.writer.size);
         }
         replaced
     }

@@ -15,8 +15,9 @@ use crate::store::{Conditions, split};
 /// How long a folder counts as writable after a check.
 const CHECK_LIFETIME: Duration = Duration::from_secs(600);
 const MAX_FOLDERS: usize = 4_096;
-/// The room that a store must have after it has refused an upload.
-const TEST_BYTES: usize = 1 << 20;
+/// The bounds of the room that a store must have after it has refused an upload.
+const MIN_TEST_BYTES: u64 = 1 << 20;
+const MAX_TEST_BYTES: u64 = 16 << 20;
 
 /// The time of the last passed check of each folder.
 pub type WritableFolders = Mutex<HashMap<String, Instant>>;
@@ -40,9 +41,12 @@ impl ObjectRoot {
         file.and(record)?;
 
         // A full store refuses only requests with data.
-        if self.refused_accounts.lock().contains(&self.account) {
-            self.store.try_write(key, vec![0; TEST_BYTES].into(), guard).await?;
-            self.refused_accounts.lock().remove(&self.account);
+        let refused_size = self.refused_sizes.lock().get(&self.account).copied();
+        if let Some(size) = refused_size {
+            // Swift holds a file twice for a moment.
+            let length = (2 * size).clamp(MIN_TEST_BYTES, MAX_TEST_BYTES) as usize;
+            self.store.try_write(key, vec![0; length].into(), guard).await?;
+            self.refused_sizes.lock().remove(&self.account);
         }
 
         self.conditions(guard).await.map(drop)
@@ -65,8 +69,8 @@ impl ObjectRoot {
     }
 
     /// Makes the next uploads ask the store at OPEN, after it has refused one to `key` at CLOSE.
-    pub fn note_refusal(&self, key: &str) {
-        self.refused_accounts.lock().insert(self.account);
+    pub fn note_refusal(&self, key: &str, size: u64) {
+        self.refused_sizes.lock().insert(self.account, size);
 
         let mut writable = self.writable.lock();
         writable.remove(split(key).0);
