@@ -6,6 +6,7 @@ import random
 import signal
 import threading
 
+import paramiko
 import pytest
 
 from support.cluster import MIB, PROGRAM, STORES, User
@@ -136,6 +137,18 @@ def test_of_two_edits_at_once_the_later_one_fails(s3, user_on, aside):
     held.release()
     assert "changed by another" in str(later.exception())
     user.assert_holds({"f": 5})
+
+
+def test_a_first_login_that_times_out_spares_the_next_one_its_look_at_the_files(s3, user_on):
+    user = user_on(s3)
+    s3.put(user.place, "f", b"x")
+    hold = user.proxy.once(r"GET \S*/f$", Hold())
+    pytest.raises(paramiko.SSHException, user.client)
+    hold.release()
+
+    user.client()
+
+    assert [line for line, _ in user.proxy.seen].count(f"GET /bucket/{user.place}/f") == 1
 
 
 def await_more(counted, count):

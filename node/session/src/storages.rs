@@ -4,9 +4,10 @@
 //! reads it four times per lease TTL.
 
 pub(crate) mod own;
+mod passphrase;
 mod restore;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,10 +17,10 @@ use flotilla_cluster::Cluster;
 use flotilla_cluster::lease::TTL_MS;
 use flotilla_model::command::{AdoptStorage, MarkerWritten};
 use flotilla_model::{AccountId, Command, CommandId, MountTarget, Root, SealedSecret, StorageName, User, Username};
-use flotilla_vfs::{Marker, Storage, VfsError, sample};
-use parking_lot::Mutex;
+use flotilla_vfs::{Marker, Storage, VfsError};
 
 use crate::storages::own::{UserStorageCache, UserStorageFactory};
+use crate::storages::passphrase::PassphraseChecks;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(5);
@@ -39,7 +40,7 @@ pub(crate) struct StorageState {
     was_usable: AtomicBool,
     /// The accounts whose files are known to fit the passphrase, or its absence. `None` if no such check is needed, as
     /// for a configured storage, whose marker shows it.
-    checked_accounts: Option<Mutex<BTreeSet<AccountId>>>,
+    checked_accounts: Option<PassphraseChecks>,
 }
 
 /// The reason why a node begins no login or scan on a storage.
@@ -64,7 +65,7 @@ impl StorageState {
 
     /// Wraps a storage that has no marker.
     pub fn unmarked(storage: Arc<dyn Storage>, name: StorageName, checks_passphrase: bool) -> Arc<Self> {
-        let checked_accounts = checks_passphrase.then(Mutex::default);
+        let checked_accounts = checks_passphrase.then(PassphraseChecks::default);
         Arc::new(StorageState {
             storage,
             name,
@@ -75,10 +76,13 @@ impl StorageState {
     }
 
     /// Checks that the passphrase fits an account's stored files, once after the storage was opened.
-    pub async fn check_passphrase(&self, account: AccountId, root: &dyn flotilla_vfs::Root) -> Result<(), VfsError> {
-        if let Some(checked) = self.checked_accounts.as_ref().filter(|checked| !checked.lock().contains(&account)) {
-            sample::check_passphrase(root).await?;
-            checked.lock().insert(account);
+    pub async fn check_passphrase(
+        &self,
+        account: AccountId,
+        root: &Arc<dyn flotilla_vfs::Root>,
+    ) -> Result<(), VfsError> {
+        if let Some(checks) = &self.checked_accounts {
+            checks.run(account, root).await?;
         }
         Ok(())
     }

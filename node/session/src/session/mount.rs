@@ -190,7 +190,7 @@ pub(crate) async fn open_home_root(
     let storage = services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
     let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner_of(user)).await;
     let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
-    let checked = storage.check_passphrase(account_id, &*root).await;
+    let checked = storage.check_passphrase(account_id, &root).await;
     checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
 
     Ok((storage, root))

@@ -103,7 +103,7 @@ pub(crate) async fn open_folder_root(
     // A missing home must belong to its user, even if a guest opens it first.
     let resident = services.cluster.state().users_of_account(account).next().map_or(owner, |user| owner_of(user));
     let mut root = storage.storage.open_root_as(top, account.0, resident).await?;
-    storage.check_passphrase(account, &*root).await?;
+    storage.check_passphrase(account, &root).await?;
     if !target.subpath.is_empty() || resident != owner {
         let inner = target.root.join(&target.subpath).map_err(|error| VfsError::Invalid(error.reason))?;
         root = storage.storage.open_subpath(top, inner.path(), account.0, owner).await?;
