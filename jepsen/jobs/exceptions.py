@@ -73,6 +73,11 @@ def extends_stored_file(outcome: Outcome, run: Run) -> bool:
     return bool(outcome.scenario.trouble) or resumes_other_file(outcome, run)
 
 
+def cannot_finish_fragment(outcome: Outcome, run: Run) -> bool:
+    is_refused = run.code != 0 and "changing a stored file" in run.output
+    return outcome.scenario.name in ["lftp put", "lftp resume"] and outcome.scenario.is_cut and is_refused
+
+
 KNOWN_FAULTS = [
     KnownFault(
         WRONG_SUCCESS,
@@ -145,6 +150,14 @@ KNOWN_FAULTS = [
         "The job appends to a stored file or resumes one, and so writes in place.",
         SAME,
         extends_stored_file,
+    ),
+    KnownFault(
+        HALF_FILE,
+        "lftp without a temporary name",
+        MODES,
+        "After a lost line or node, lftp itself closes a fragment. On Swift or Ceph it cannot add the rest, and fails.",
+        "lets it add the rest",
+        cannot_finish_fragment,
     ),
 ]
 
