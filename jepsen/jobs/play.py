@@ -27,15 +27,15 @@ SLOW_SECONDS = 75
 RUN_SECONDS = 90
 
 
-def play_all(site: Site, scenarios: list[Scenario]) -> list[Outcome]:
+def play_all(site: Site, scenarios: list[Scenario], threads: int = THREADS) -> list[Outcome]:
     """One death of the server serves many scenarios."""
     dying = [one for one in scenarios if one.trouble == "death"]
     others = [one for one in scenarios if one.trouble != "death"]
 
-    with ThreadPoolExecutor(THREADS) as pool:
+    with ThreadPoolExecutor(threads) as pool:
         outcomes = list(pool.map(partial(play, site, site.kill), others))
-        for start in range(0, len(dying), THREADS):
-            batch = dying[start : start + THREADS]
+        for start in range(0, len(dying), threads):
+            batch = dying[start : start + threads]
             death = threading.Barrier(len(batch), site.kill, timeout=2 * RUN_SECONDS)
             outcomes += pool.map(partial(play, site, death.wait), batch)
     return outcomes

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from exceptions import KNOWN_FAULTS, MODES, explanations
 from outcome import HALF_FILE, WRONG_SUCCESS
-from play import play_all
+from play import THREADS, play_all
 from programs import JOBS
 from scenarios import Scenario, scenario_of
 from support.proxy import Proxy, unreliably
@@ -31,8 +31,8 @@ def is_stuck(outcome):
     return outcome.scenario.job.task in ["put", "temporary"] and all(run.code != 0 for run in outcome.runs)
 
 
-def assert_only_known_faults(label, site, seeds):
-    outcomes = play_all(site, [scenario_of(seed) for seed in seeds])
+def assert_only_known_faults(label, site, seeds, threads=THREADS):
+    outcomes = play_all(site, [scenario_of(seed) for seed in seeds], threads)
 
     counts = Counter(kind for one in outcomes for kind, _ in one.faults())
     print(f"{label}: {len(outcomes)} jobs, {counts[WRONG_SUCCESS]} wrong successes, {counts[HALF_FILE]} half files")
@@ -55,7 +55,10 @@ def test_seeded_jobs_have_only_the_known_faults(site_for, mode):
 @pytest.mark.long
 @pytest.mark.parametrize("name", STORES)
 def test_a_store_with_passing_faults_adds_none(request, cluster, name):
-    assert_only_known_faults(name, behind_faults(cluster, request.getfixturevalue(name)), SEEDS[:100])
+    # A gateway changes a folder for one request at a time. With more jobs, a rename outlasts lftp's timeout of 10 s.
+    threads = 4 if name == "tahoe" else THREADS
+
+    assert_only_known_faults(name, behind_faults(cluster, request.getfixturevalue(name)), SEEDS[:100], threads)
 
 
 @pytest.mark.long

@@ -170,6 +170,8 @@ class Swift(Processes, Containers):
         patience = "conn_timeout = 30\nnode_timeout = 60\ncontainer_update_timeout = 60\n"
         return (f"[DEFAULT]\n{patience}swift_dir = {self.folder}\ndevices = {self.folder}\nmount_check = no\nbind_ip = 127.0.0.1\nbind_port = {port}\n"
                 f"workers = 0\nuser = {getpass.getuser()}\nlog_level = ERROR\naccount_autocreate = yes\nallow_versioned_writes = yes\nmemcache_servers = 127.0.0.1:{self.cache}\n"
+                # A busy proxy would otherwise give up its token cache for a minute, and refuse all logins.
+                "connect_timeout = 30\npool_timeout = 30\nio_timeout = 30\n"
                 f"{users}[pipeline:main]\npipeline = {' '.join(filters)} {name}-server\n[app:{name}-server]\nuse = egg:swift#{name}\n"
                 + "".join(f"[filter:{one}]\nuse = egg:swift#{one}\n" for one in filters if one != "authtoken"))
 
