@@ -55,8 +55,8 @@ def test_seeded_jobs_have_only_the_known_faults(site_for, mode):
 @pytest.mark.long
 @pytest.mark.parametrize("name", STORES)
 def test_a_store_with_passing_faults_adds_none(request, cluster, name):
-    # A gateway changes a folder for one request at a time. With more jobs, a rename outlasts lftp's timeout of 10 s.
-    threads = 4 if name == "tahoe" else THREADS
+    # These two servers are slow. With more jobs, a rename outlasts lftp's timeout of 10 s.
+    threads = 4 if name in ["swift", "tahoe"] else THREADS
 
     assert_only_known_faults(name, behind_faults(cluster, request.getfixturevalue(name)), SEEDS[:100], threads)
 
