@@ -129,13 +129,17 @@ async fn a_client_counts_as_stalled_if_its_node_does_not_answer() {
     let first = leader(&nodes).await;
     let other = (first + 1) % 3;
     let asker = nodes[first].handle.clone();
-    until(&nodes[first], |state| state.feature_level() >= flotilla_model::level::UPLOAD_MODES).await;
 
     let session = flotilla_model::SessionId { node: nodes[other].handle.node(), epoch: Epoch(9), number: 1 };
     nodes[other].handle.set_callbacks(Arc::new(Recorder::default()));
     assert!(!asker.has_stalled(session).await);
 
     nodes[other].kill();
+    assert!(!asker.has_stalled(session).await, "at this level the node may not know the question");
+
+    let raise = Command::RaiseFeatureLevel(flotilla_model::level::UPLOAD_MODES);
+    let raised = asker.submit(request(), "test", raise, LONG).await.expect("an answer");
+    raised.reply.expect("the level");
     assert!(asker.has_stalled(session).await);
 }
 
