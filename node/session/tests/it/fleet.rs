@@ -139,6 +139,7 @@ pub struct FleetNode {
     pub id: NodeId,
     fleet: OnceLock<std::sync::Weak<Fleet>>,
     view: Mutex<Arc<State>>,
+    stale_view: Mutex<Option<Arc<State>>>,
     applied: watch::Sender<LogIndex>,
     lease: watch::Sender<Option<Arc<Lease>>>,
     agent: OnceLock<Arc<dyn NodeCallbacks>>,
@@ -335,6 +336,7 @@ impl FleetNode {
             id,
             fleet: OnceLock::new(),
             view: Mutex::default(),
+            stale_view: Mutex::default(),
             applied: watch::Sender::new(0),
             lease: watch::Sender::new(None),
             agent: OnceLock::new(),
@@ -359,6 +361,11 @@ impl FleetNode {
 
     fn fleet(&self) -> Arc<Fleet> {
         self.fleet.get().and_then(std::sync::Weak::upgrade).expect("the fleet outlives its nodes")
+    }
+
+    /// Freezes the state that the node's sessions see, until the node has applied its next command about an upload.
+    pub fn lag(&self) {
+        *self.stale_view.lock().unwrap() = Some(self.fleet().state());
     }
 
     pub fn ledger(&self) -> &Ledger {
@@ -421,7 +428,8 @@ impl Cluster for FleetNode {
         self.id
     }
     fn state(&self) -> Arc<State> {
-        Arc::clone(&self.view.lock().unwrap())
+        let stale = self.stale_view.lock().unwrap().clone();
+        stale.unwrap_or_else(|| Arc::clone(&self.view.lock().unwrap()))
     }
     fn applied(&self) -> watch::Receiver<LogIndex> {
         self.applied.subscribe()
@@ -444,12 +452,16 @@ impl Cluster for FleetNode {
         if fleet.dice.roll(20) == 0 {
             return Err(SubmitError::Unknown("lost on the way".into()));
         }
+        let ends_lag = matches!(command, Command::Account(AccountCommand::Upload { .. }));
         let (index, reply) = fleet.apply(id, command);
         if fleet.dice.roll(20) == 0 {
             return Err(SubmitError::Unknown("answer lost".into()));
         }
         let mut applied = self.applied.subscribe();
         applied.wait_for(|seen| *seen >= index).await.map_err(|_| SubmitError::Closed)?;
+        if ends_lag {
+            *self.stale_view.lock().unwrap() = None;
+        }
         fleet.dice.pause(500).await;
         if let (CommandId::Node { number, .. }, Some(lease)) = (id, self.lease()) {
             lease.answered(number);

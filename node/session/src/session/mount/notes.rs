@@ -104,12 +104,23 @@ impl Mount {
         let state = self.session.state();
         let notes = self.own_notes(&state, |noted| at(&noted.target) && is_meant(noted));
         for noted in &notes {
-            self.note(&noted.file, NoteStep::Forget).await?;
+            self.forget_note(&noted.file).await?;
             if noted.has_file() && !noted.has_failed() {
                 self.delete_part(&noted.file).await?;
             }
         }
         Ok(notes.iter().any(|noted| noted.length > 0 && self.sees(noted) && state.living_writer(noted).is_none()))
+    }
+
+    async fn forget_note(&self, file: &str) -> Result<(), FileError> {
+        self.note(file, NoteStep::Forget).await?;
+
+        // A note gets another name when it fails. This node may have learnt of that only with the command above.
+        let failed = NotedUpload::failed_name(file);
+        if !self.own_notes(&self.session.state(), |noted| noted.file == failed).is_empty() {
+            self.note(&failed, NoteStep::Forget).await?;
+        }
+        Ok(())
     }
 
     /// Returns the account's interrupted uploads whose data can be removed now, in the order of their removal: those of

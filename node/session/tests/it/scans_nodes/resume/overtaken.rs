@@ -127,6 +127,22 @@ async fn another_users_upload_frees_the_parts_room_and_blocks_the_name() {
 }
 
 #[tokio::test]
+async fn a_new_file_unblocks_the_name_although_its_node_has_not_seen_the_part_fail() {
+    let town = Town::of_today().await;
+    let housemate = town.housemate().await;
+    let retry = town.session(0).await;
+    put(retry.session(), "/temporary", b"the whole").await.unwrap();
+    town.interrupt("/f", b"one ").await;
+
+    town.fleet.nodes[0].lag();
+    put(housemate.session(), "/f", b"other").await.unwrap();
+    retry.session().posix_rename(b"/temporary", b"/f").await.unwrap();
+
+    assert_eq!(size_as(&retry, "/f", StatView::FtpSize).await, Some(9));
+    town.assert_counts(9, 1).await;
+}
+
+#[tokio::test]
 async fn a_part_outlasts_the_collection_of_the_file_that_it_replaces() {
     let town = town_with(b"old").await;
     town.interrupt("/f", b"new ").await;
