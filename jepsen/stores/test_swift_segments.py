@@ -9,6 +9,7 @@ import pytest
 import requests
 from support.cluster import MIB, Client
 from support.processes import soon
+from support.servers import ok
 
 LARGE = os.urandom(9 * MIB)
 
@@ -80,6 +81,28 @@ def test_two_customers_of_ceph_write_and_have_a_quota_each(ceph_swift, cluster_w
     cluster = cluster_with(f"[stores.pass_through]\nquota_size = 10\nswift.auth_url = '{ceph_swift.url}/auth/v1.0'", 1)
 
     for account in ["passed", "policy"]:
+        sftp = Client.log_in(cluster.ports[0], f"{account}:tester", password="testing")
+        sftp.mkdir(f"of-{account}")
+        sftp.write(f"of-{account}/f", bytes(10))
+
+        pytest.raises(OSError, sftp.write, f"of-{account}/g", b"x").match("quota")
+        assert sftp.listdir() == [f"of-{account}"]
+
+
+@pytest.mark.long
+def test_cephs_customers_leave_the_shared_home_of_earlier_releases(ceph, ceph_swift, cluster_with, tmp_path):
+    # Up to 0.3.0, all customers had a home of this name. Only a configured storage lets an admin give it to a user.
+    shared = "passed-" + hashlib.sha256(b"v1").hexdigest()[:24]
+    storage = f"[[storage]]\nname = '{shared}'\npath = '{tmp_path}'\n"
+    cluster = cluster_with(f"[stores.pass_through]\nswift.auth_url = '{ceph_swift.url}/auth/v1.0'\n{storage}", 1)
+    accounts = ["first", "second"]
+    for account in accounts:
+        key = ["--key-type", "swift", "--secret", "testing"]
+        ceph.create_user(account, "--subuser", f"{account}:tester", *key, "--access", "full")
+        record = cluster.record(username=f"{account}+tester", home_dir=str(tmp_path), quota_size=10)
+        ok(cluster.rest("POST", "users", record))
+
+    for account in accounts:
         sftp = Client.log_in(cluster.ports[0], f"{account}:tester", password="testing")
         sftp.mkdir(f"of-{account}")
         sftp.write(f"of-{account}/f", bytes(10))
