@@ -284,6 +284,9 @@ def test_no_version_is_lost_by_a_kill_during_an_edit_or_by_a_restore(tmp_path):
         nodes.cli("backup", "save", tmp_path / "backup")
         for user in senders:
             user.client().write("a", b"BBB")
+
+        # The log's time stands still until the restore.
+        nodes.shift_clock(600)
         nodes.restore(tmp_path / "backup", nodes.files, nodes.vault)
 
         for user, orders in zip(senders, replaced, strict=True):

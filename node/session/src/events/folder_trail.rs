@@ -19,6 +19,8 @@ pub(crate) struct FolderTrail {
     paths: HashMap<Vec<u8>, PathTrail>,
     /// The versions that each automation has delivered, by inode. Each has the second of its outcome.
     delivered: HashMap<(Name, u64), (FileVersion, i64)>,
+    /// The wall time in ms at which each file event was logged, by its number.
+    times: HashMap<u64, u64>,
 }
 
 #[derive(Default)]
@@ -59,6 +61,8 @@ impl FolderTrail {
         }
 
         let Some(file) = event.job_file() else { return };
+        self.times.insert(event.number, event.wall.0);
+
         let is_renamed = (file.verb, file.status) == (FileVerb::Rename, FileStatus::Ok);
         let source = self.paths.get_mut(&file.path).filter(|_| is_renamed);
         let delivered_by = source.map(|source| std::mem::take(&mut source.delivered_by)).unwrap_or_default();
@@ -76,6 +80,11 @@ impl FolderTrail {
     /// Returns the number of the event that has last brought a file to the path.
     pub fn arrival_at(&self, path: &[u8]) -> Option<u64> {
         self.paths.get(path)?.arrival.map(|(number, ..)| number)
+    }
+
+    /// Returns the wall time of a file event in ms, unless the trail does not reach back to it.
+    pub fn time_of(&self, number: u64) -> Option<u64> {
+        self.times.get(&number).copied()
     }
 
     /// Returns whether an event has recorded this very file at the path.

@@ -114,7 +114,7 @@ impl Core {
         }
 
         let trail = FolderTrail::read(&self.services.history(), &state, user, spec.path.as_bytes()).await;
-        let waiting = waiting_jobs(&state, automation, user);
+        let waiting = waiting_jobs(&state, automation, user, &trail);
 
         let mut ranked = Vec::new();
         let mut kept = Vec::new();
@@ -245,13 +245,15 @@ fn folders_below<'a>(user: &'a User, folder: &str) -> Vec<(Option<&'a Mount>, VP
 /// The waiting jobs of a user by their folders. Each has the wall time of its arrival in ms, and its rank.
 type WaitingJobs = HashMap<u64, Vec<(i64, u64)>>;
 
-fn waiting_jobs(state: &State, automation: &Automation, user: &User) -> WaitingJobs {
-    let now_ms = wall_time().0;
+/// Leaves out the jobs that are older than the trail, so that no file overtakes them.
+fn waiting_jobs(state: &State, automation: &Automation, user: &User, trail: &FolderTrail) -> WaitingJobs {
     let mut jobs = WaitingJobs::new();
 
     for file in state.pending_files_of(&automation.id()).filter(|file| file.username == user.username) {
-        let age_ms = state.time().0.saturating_sub(file.queued_at.0);
-        jobs.entry(file.folder).or_default().push((now_ms.saturating_sub(age_ms).cast_signed(), file.rank));
+        // `queued_at` gives no wall time, because the log's time stands still while the cluster is down.
+        if let Some(arrived_ms) = trail.time_of(file.job) {
+            jobs.entry(file.folder).or_default().push((arrived_ms.cast_signed(), file.rank));
+        }
     }
     jobs
 }
