@@ -61,6 +61,21 @@ def test_a_file_that_fills_the_quota_outlasts_a_fault(any_s3, user_on, order):
     user.assert_holds({"f": 7})
 
 
+@pytest.mark.parametrize("store", ["swift", LONG_TAHOE], indirect=True)
+def test_an_outage_of_writes_at_the_commit_needs_room_for_only_one_repeat(store, user_on, order):
+    def begin_outage(request):
+        for _ in range(3):
+            user.proxy.once("^(PUT|POST)", answer(503))
+        return answer(503)(request)
+
+    user = user_on(store, quota_size=14)
+    user.proxy.once(PUBLISH, begin_outage)
+
+    user.curl(order, "f")
+
+    user.assert_holds({"f": 7})
+
+
 @pytest.mark.parametrize("store", ["s3", "swift"], indirect=True)
 def test_a_file_that_is_stored_twice_is_charged_twice(store, user_on):
     user = user_on(store, quota_size=20)
@@ -126,6 +141,44 @@ def test_a_close_outlasts_an_outage_that_makes_the_node_unready(s3, cluster_with
 
     closed.result()
     assert s3.sizes(f"{place}/partner") == {"f": 7}
+
+
+def fail_for_longer_than_other_requests_wait(proxy, pattern):
+    for _ in range(8):
+        proxy.once(pattern, answer(503, "SlowDown"))
+
+
+@pytest.mark.long
+def test_an_encrypted_append_outlasts_failed_reads_of_the_old_bytes(s3, user_on):
+    user = user_on(s3, encrypted=True)
+    old = os.urandom(MIB)
+    sftp = user.client()
+    sftp.write("f", old)
+    file = sftp.open("f", "a", 0)
+    file.write(b"more")
+
+    fail_for_longer_than_other_requests_wait(user.proxy, r"GET \S*/f$")
+    sftp.finish(file)
+
+    assert user.proxy.rules == []
+    assert sftp.read("f") == old + b"more"
+
+
+@pytest.mark.long
+def test_a_close_that_keeps_the_old_file_for_a_job_outlasts_failed_looks_at_it(s3, user_on):
+    user = user_on(s3)
+    job = ["--user", user.name, "--on", "arrival", "--copy-to", "/archive", "--after", "1h"]
+    user.cluster.cli("automation", "add", user.name, *job)
+    sftp = user.client()
+    sftp.write("f", b"old")
+    soon(lambda: ok(user.cluster.rest("GET", f"automations/{user.name}")).json()["status"]["owed"])
+    file = sftp.open("f", "w", 0)
+    file.write(b"new")
+
+    fail_for_longer_than_other_requests_wait(user.proxy, r"HEAD \S*/f$")
+    sftp.finish(file)
+
+    assert sftp.read("f") == b"new"
 
 
 @pytest.mark.parametrize("store", ["s3", "swift"], indirect=True)

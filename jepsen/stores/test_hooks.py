@@ -3,6 +3,7 @@ import hashlib
 import json
 import os
 import subprocess
+import threading
 import time
 from pathlib import Path
 
@@ -225,3 +226,26 @@ def test_a_hook_learns_of_the_object_and_of_a_failed_download(s3, user_on):
     sftp.remove("f")
     wanted = {"fs_provider": 1, "bucket": "bucket", "endpoint": user.proxy.url, "key": user.place + "/f", "path": user.place + "/f", "file_size": MIB}
     assert wanted.items() <= heard[0].items()
+
+
+@pytest.mark.long
+def test_keys_that_cannot_delete_leave_no_copy_of_a_checked_file_and_are_fenced(minio, cluster, user_on, aside):
+    actions = ["s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:AbortMultipartUpload"]
+    policy = [{"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::bucket", "arn:aws:s3:::bucket/*"]}]
+    user = user_on(minio, minio.keys_with(policy))
+    on("upload")
+    user.client().write("f", b"pay 100")
+    assert sum(user.sizes().values()) == 7
+
+    def die(facts):
+        cluster.restart(0)
+        is_back.set()
+
+    is_back = threading.Event()
+    on("upload", die)
+    aside(user.client().write, "cut", b"pay 900")
+    assert is_back.wait(90)
+    on("upload")
+    user.client().write("g", b"x")
+
+    assert sum(user.sizes().values()) == 8

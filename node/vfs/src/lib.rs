@@ -13,6 +13,7 @@ mod metadata;
 mod objects;
 pub mod sample;
 mod side_name;
+mod upload_guard;
 
 pub use backend::*;
 pub use buffer::Buffer;
@@ -24,3 +25,4 @@ pub use local::{LocalOptions, LocalRoot, LocalStorage, RenameTarget};
 pub use metadata::*;
 pub use objects::ObjectOps;
 pub use side_name::{side_name, split_side_name};
+pub use upload_guard::UploadGuard;

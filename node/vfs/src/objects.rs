@@ -1,5 +1,7 @@
 //! The extra operations of a root in an object store, where files cannot be renamed (protocol section 13).
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 
 use crate::{FileStat, GuardRef, InodeName, SetStat, VfsResult};
@@ -12,6 +14,8 @@ pub trait ObjectOps: Send + Sync {
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>>;
     /// Returns whether `wanted` sets times or a mode that this store can save. Saving them requires rewriting the file.
     fn stores_attributes(&self, wanted: &SetStat) -> bool;
+    /// Returns how long a failing request of an open upload is repeated.
+    fn retry_time(&self) -> Duration;
     /// Returns whether a removal spares an object that has just replaced the one that was seen.
     async fn removes_conditionally(&self, guard: &GuardRef) -> VfsResult<bool>;
     /// Authorizes a rename and returns the source's metadata.

@@ -1,6 +1,7 @@
 //! A root folder whose file contents are encrypted. Names, folders and attributes are stored unencrypted.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_vfs::*;
@@ -25,9 +26,8 @@ impl EncryptedRoot {
     /// Wraps an upload in the encryption layer. `base` provides its initial content.
     fn upload(&self, inner: Arc<dyn StagedUpload>, base: Option<Reader>) -> Arc<dyn StagedUpload> {
         let is_version_in_folder = base.is_some() && self.inner.objects().is_none();
-        let is_in_store = self.inner.objects().is_some();
-        let writer =
-            Writer::new(Arc::clone(&inner), self.passphrase.clone(), Arc::clone(&self.memory), base, is_in_store);
+        let store = self.inner.objects();
+        let writer = Writer::new(Arc::clone(&inner), self.passphrase.clone(), Arc::clone(&self.memory), base, store);
         Upload::new(inner, writer, is_version_in_folder)
     }
 
@@ -212,6 +212,10 @@ impl ObjectOps for EncryptedRoot {
 
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
         self.store().names_in(path, guard).await
+    }
+
+    fn retry_time(&self) -> Duration {
+        self.store().retry_time()
     }
 
     async fn removes_conditionally(&self, guard: &GuardRef) -> VfsResult<bool> {

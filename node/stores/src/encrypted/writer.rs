@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_vfs::{File, GuardRef, SetStat, StagedUpload, VfsError, VfsResult};
+use flotilla_vfs::{File, GuardRef, ObjectOps, SetStat, StagedUpload, UploadGuard, VfsError, VfsResult};
 
 use super::format::{BLOCK, FileKey, Passphrase, is_last, start_of};
 use super::reader::{BlockRange, Reader};
@@ -44,6 +45,8 @@ pub struct Writer {
     /// Whether there is new content to store. It is `false` only while an existing file is open and unmodified.
     pub is_changed: bool,
     is_in_store: bool,
+    /// How long a store's failing read of the base is repeated.
+    retry_time: Duration,
     /// The numbers of the blocks that are already encrypted. The file's last block is encrypted in [`Self::finish`],
     /// because only then is it known to be the last.
     sealed: Runs,
@@ -58,7 +61,7 @@ impl Writer {
         passphrase: Passphrase,
         memory: Arc<MemoryBudget>,
         base: Option<Reader>,
-        is_in_store: bool,
+        store: Option<&dyn ObjectOps>,
     ) -> Self {
         let (key, size, is_changed) =
             (FileKey::new(&passphrase), base.as_ref().map_or(0, |base| base.size), base.is_none());
@@ -72,7 +75,8 @@ impl Writer {
             base,
             inherited: size,
             is_changed,
-            is_in_store,
+            is_in_store: store.is_some(),
+            retry_time: store.map_or(Duration::ZERO, ObjectOps::retry_time),
             sealed,
             open,
             batch,
@@ -186,6 +190,7 @@ impl Writer {
     /// Returns the plaintext of a block that is not encrypted yet. Bytes that the client has not written come from the
     /// file being modified, or else are zero.
     async fn unsealed(&self, number: u64, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        let guard = &UploadGuard::around(guard, self.retry_time);
         let mut block = match &self.base {
             Some(base) => base.read(number * BLOCK, bytes_in_block(self.inherited, number), guard).await?.into(),
             None => Vec::new(),

@@ -9,6 +9,7 @@ use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 
 use super::home::ObjectRoot;
 use super::listing::Pages;
+use super::staged::REVIEW_SUFFIX;
 use crate::store::{Draft, Object, is_older, split};
 
 /// The extra age that an abandoned upload must reach before it is removed. It allows for clock skew between this node
@@ -45,11 +46,7 @@ impl ObjectRoot {
             }
         }
         self.remove_if_review(key, guard).await?;
-        if key.ends_with(Draft::STAGED) {
-            self.store.erase(key, guard).await
-        } else {
-            self.erase_record(key, guard).await
-        }
+        if can_be_committed(key) { self.store.erase(key, guard).await } else { self.erase_record(key, guard).await }
     }
 
     async fn finish_rename(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
@@ -105,5 +102,10 @@ impl ObjectRoot {
 }
 
 fn is_emptied_record(object: &Object) -> bool {
-    object.size == 0 && !object.key.ends_with(Draft::STAGED)
+    object.size == 0 && !can_be_committed(&object.key)
+}
+
+/// Returns whether a frozen node could still publish the object at this key, even if it is empty.
+fn can_be_committed(key: &str) -> bool {
+    key.ends_with(Draft::STAGED) && !key.ends_with(REVIEW_SUFFIX)
 }

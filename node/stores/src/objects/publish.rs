@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_vfs::{CapturedFile, FileKind, GuardRef, InodeName, NameUse, NoGuard, VfsError, VfsResult};
+use flotilla_vfs::{CapturedFile, FileKind, GuardRef, InodeName, NameUse, NoGuard, UploadGuard, VfsError, VfsResult};
 use tokio::time::Instant;
 
 use super::home::ObjectRoot;
@@ -11,7 +11,7 @@ use super::remove::RemovedObject;
 use super::writer::Writer;
 use crate::http::unknown_outcome;
 use crate::part::SMALL_UPLOAD_BYTES;
-use crate::retries::{Retries, UploadGuard, pause};
+use crate::retries::{Retries, pause};
 use crate::store::{CHANGED, Object};
 
 /// The maximum number of attempts to replace or remove a key that others change concurrently. One writer wins each
@@ -139,8 +139,12 @@ impl Publisher<'_> {
             if !is_unanswered || !retries.next().await {
                 return Err(error);
             }
-            if !home.store.capabilities().commits_once && !self.guard.charge_again().await {
-                return Err(error);
+            if !home.store.capabilities().commits_once {
+                // Each repeat needs a charge, so it waits until the store takes a write that needs none.
+                self.writer.save_record(self.guard).await?;
+                if !self.guard.charge_again().await {
+                    return Err(error);
+                }
             }
         }
         Err(CHANGED)

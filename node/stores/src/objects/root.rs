@@ -1,6 +1,7 @@
 //! Implements [`Root`] and [`ObjectOps`] for a root in a store.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_vfs::*;
@@ -134,6 +135,10 @@ impl ObjectOps for ObjectRoot {
 
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>> {
         self.few_names(&child_prefix(&self.key(path)?), guard).await
+    }
+
+    fn retry_time(&self) -> Duration {
+        self.options.retry_time
     }
 
     async fn removes_conditionally(&self, guard: &GuardRef) -> VfsResult<bool> {

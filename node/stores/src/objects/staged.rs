@@ -15,8 +15,8 @@ use super::home::ObjectRoot;
 use super::publish::{Publisher, ReplacePolicy};
 use super::reader::Reader;
 use super::writer::Writer;
-use crate::retries::UploadGuard;
 use crate::store::{Draft, Object, UPLOAD_ENDED, name_of, split};
+pub use review::REVIEW_SUFFIX;
 
 pub struct Upload {
     home: ObjectRoot,

@@ -193,9 +193,13 @@ impl Writer {
         if !self.is_begun {
             self.draft.id = self.home.store.begin(&self.draft, guard).await?;
             self.is_begun = true;
-            self.home.store.save(&self.draft.record, serde_json::json!(self.draft).to_string().into(), guard).await?;
+            self.save_record(guard).await?;
         }
         Ok(())
+    }
+
+    pub async fn save_record(&self, guard: &GuardRef) -> VfsResult<()> {
+        self.home.store.save(&self.draft.record, serde_json::json!(self.draft).to_string().into(), guard).await
     }
 
     async fn send_front(&mut self, guard: &GuardRef) -> VfsResult<()> {

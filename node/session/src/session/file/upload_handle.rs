@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
 use flotilla_macros::async_impl;
-use flotilla_vfs::{FileStat, SetStat};
+use flotilla_vfs::{FileStat, SetStat, UploadGuard};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -63,7 +63,11 @@ impl UploadHandle {
         if !self.flags.write {
             return self.mount.session.check();
         }
-        let work = self.mount.begin().await?;
+
+        // A CLOSE may also fence an ended lease, or keep the old file for a job.
+        let mut work = self.mount.begin().await?;
+        work.guard = UploadGuard::around(&work.guard, self.mount.root.retry_time());
+
         let _publishing = self.mount.session.publishing.read().await;
         self.mount.follow_root(&work, &self.upload).await?;
         self.upload.close(&self.mount, &work).await?;

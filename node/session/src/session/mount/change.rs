@@ -3,6 +3,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_vfs::{
@@ -78,6 +79,10 @@ impl<T: ?Sized> ReadOnly<T> {
 impl ReadOnly<dyn Root> {
     pub fn has_objects(&self) -> bool {
         self.0.objects().is_some()
+    }
+
+    pub fn retry_time(&self) -> Duration {
+        self.0.objects().map_or(Duration::ZERO, |objects| objects.retry_time())
     }
 
     pub fn has_versions(&self) -> bool {

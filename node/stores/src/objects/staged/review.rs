@@ -1,7 +1,8 @@
 //! Stores an upload under a hidden key, so that a hook can inspect it before clients see it. An accepted upload is then
 //! copied to its destination (protocol rule 12.4).
 
-use flotilla_vfs::{GuardRef, NoGuard, VfsResult};
+use bytes::Bytes;
+use flotilla_vfs::{GuardRef, NoGuard, VfsError, VfsResult};
 
 use super::Upload;
 use crate::objects::home::{ObjectRoot, child_prefix};
@@ -11,7 +12,7 @@ use crate::store::Draft;
 
 /// The suffix of the hidden key at which a hook inspects an upload. It ends with [`Draft::STAGED`], so that cleanup
 /// does not parse the object as an upload's JSON record.
-const REVIEW_SUFFIX: &str = ".review.data";
+pub const REVIEW_SUFFIX: &str = ".review.data";
 
 impl Upload {
     pub(super) fn review_key(&self) -> String {
@@ -61,13 +62,16 @@ impl Upload {
 
 impl ObjectRoot {
     /// Removes the object at `key`, with any Swift segments, if it is a hidden upload that was stored for a hook to
-    /// inspect.
+    /// inspect. Credentials that may not delete it empty it.
     pub async fn remove_if_review(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
-        if key.ends_with(REVIEW_SUFFIX)
-            && let Some(object) = self.store.head(key, guard).await?
-        {
-            self.remove_file(&object, guard).await?;
+        if !key.ends_with(REVIEW_SUFFIX) {
+            return Ok(());
         }
-        Ok(())
+
+        let Some(object) = self.store.head(key, guard).await? else { return Ok(()) };
+        match self.remove_file(&object, guard).await {
+            Err(VfsError::Denied) => self.store.save(key, Bytes::new(), guard).await,
+            removed => removed.map(drop),
+        }
     }
 }
