@@ -6,7 +6,7 @@ import re
 import pytest
 import requests
 from support.cluster import MIB
-from support.marks import LONG_TAHOE
+from support.marks import LONG_CEPH_SWIFT, LONG_TAHOE
 from support.processes import CommandFailed, soon
 from support.proxy import Proxy, Request, answer, lose_answer, reset
 from support.servers import ok
@@ -36,6 +36,35 @@ def test_a_missing_or_read_only_folder_is_refused(store, user_on, order):
     user.curl(order, "a/b/f", "--ftp-create-dirs")
 
     user.assert_holds({"a/b/f": 7})
+
+
+@pytest.mark.parametrize("store", ["swift", LONG_CEPH_SWIFT], indirect=True)
+def test_a_container_that_is_removed_during_an_upload_comes_back(store, user_on):
+    user = user_on(store, {"key_prefix": ""})
+    container = user.place + "-removed"
+    sftp = user.client()
+    sftp.mkdir(container)
+    file = sftp.open(f"{container}/f", "w")
+    file.write(b"pay 100")
+
+    user.client(1).rmdir(container)
+    sftp.finish(file)
+
+    assert store.sizes(container) == {"f": 7}
+
+
+@pytest.mark.parametrize("store", ["s3", LONG_TAHOE], indirect=True)
+def test_a_folder_that_is_renamed_during_an_upload_comes_back(store, user_on):
+    user = user_on(store)
+    sftp = user.client()
+    sftp.mkdir("in")
+    file = sftp.open("in/f", "w")
+    file.write(b"pay 100")
+
+    user.client(1).rename("in", "done")
+    sftp.finish(file)
+
+    user.assert_holds({"in/f": 7})
 
 
 def test_a_new_file_and_a_replacement_outlast_each_fault(store, user_on):

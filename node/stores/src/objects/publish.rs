@@ -6,13 +6,13 @@ use bytes::Bytes;
 use flotilla_vfs::{CapturedFile, FileKind, GuardRef, InodeName, NameUse, NoGuard, UploadGuard, VfsError, VfsResult};
 use tokio::time::Instant;
 
-use super::home::ObjectRoot;
+use super::home::{ObjectRoot, child_prefix};
 use super::remove::RemovedObject;
 use super::writer::Writer;
 use crate::http::unknown_outcome;
 use crate::part::SMALL_UPLOAD_BYTES;
 use crate::retries::{Retries, pause};
-use crate::store::{CHANGED, Object};
+use crate::store::{CHANGED, Object, split};
 
 /// The maximum number of attempts to replace or remove a key that others change concurrently. One writer wins each
 /// round, so this many concurrent uploads to one key all succeed.
@@ -64,7 +64,15 @@ impl Publisher<'_> {
         }
         self.writer.finish(self.guard).await?;
         self.check_source().await?;
-        let replaced = self.commit().await?;
+        let replaced = match self.commit().await {
+            // The folder was removed or renamed since OPEN. It comes back, as it does where keys imply their folders.
+            Err(VfsError::NotFound) if self.unanswered == 0 => {
+                let Writer { home, draft, .. } = &*self.writer;
+                home.store.prepare(&child_prefix(split(&draft.key).0), self.guard).await?;
+                self.commit().await?
+            }
+            committed => committed?,
+        };
         if let Err(error) = self.check_stored().await {
             return Err(VfsError::Taken { caught: RemovedObject::unknown(), after: error.into() });
         }
