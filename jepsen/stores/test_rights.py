@@ -3,6 +3,7 @@
 import pytest
 from support.cluster import MIB, User
 from support.processes import CommandFailed, soon
+from support.servers import ok
 
 pytestmark = pytest.mark.long
 
@@ -31,6 +32,38 @@ def test_keys_that_cannot_write_the_record_get_a_warning_and_are_refused_at_open
 
     assert f"{user.place}/.flotilla/" in user.warnings[0]
     user.assert_holds({})
+
+
+def test_a_home_on_a_configured_store_gets_that_warning_too(minio, cluster_with, tmp_path):
+    place = minio.place()
+    folders = [".flotilla", "*/in", "allowed"]
+    policy = [
+        {"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"], "Resource": "arn:aws:s3:::bucket*"},
+        *(
+            {"Effect": "Allow", "Action": WRITE + DELETE, "Resource": f"arn:aws:s3:::bucket/{place}/{at}/*"}
+            for at in folders
+        ),
+    ]
+    keys = minio.keys_with(policy)
+    (tmp_path / "secret").touch(0o600)
+    (tmp_path / "secret").write_text(keys["access_secret"]["payload"])
+    cluster = cluster_with(
+        f"""
+        [[storage]]
+        name = 'bucket'
+        path = '/bucket'
+        key_prefix = '{place}'
+        secret_file = '{tmp_path}/secret'
+        s3 = {{endpoint = '{minio.url}', bucket = 'bucket', access_key = '{keys["access_key"]}'}}
+        """,
+        1,
+    )
+
+    def warnings_for(home):
+        return ok(cluster.rest("POST", "users", cluster.record(home_dir=home))).json().get("warnings", [])
+
+    assert f"{place}/acme/.flotilla/" in warnings_for("/bucket/acme")[0]
+    assert warnings_for("/bucket/allowed") == []
 
 
 def test_keys_for_one_folder_upload_there_and_are_refused_elsewhere(user_who_may, order):

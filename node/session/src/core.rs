@@ -143,6 +143,11 @@ impl Core {
         self.services.storages.usable(&home.storage).await?.storage.is_root_used(home.path()).await
     }
 
+    /// Describes a right that the keys of a configured storage lack for uploads to this home.
+    pub async fn missing_right(&self, home: &flotilla_model::Root) -> flotilla_vfs::VfsResult<Option<String>> {
+        self.services.storages.missing_right(home).await
+    }
+
     /// Sets where the node's report gets its health from. Until then, the node gives no report.
     pub fn set_health_source(&self, source: HealthSource) {
         let _ = self.monitor.health.set(source);

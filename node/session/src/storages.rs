@@ -177,6 +177,12 @@ impl Storages {
         }
     }
 
+    /// Describes a right that the keys of a configured storage lack for uploads to this home.
+    pub(crate) async fn missing_right(&self, home: &Root) -> Result<Option<String>, VfsError> {
+        let Some(state) = self.by_name.get(&home.storage).map(ArcSwap::load_full) else { return Ok(None) };
+        state.storage.missing_right(home.path()).await
+    }
+
     pub(crate) fn names(&self) -> Vec<StorageName> {
         self.by_name.keys().cloned().collect()
     }

@@ -150,6 +150,20 @@ impl Service {
         Ok(())
     }
 
+    /// Adds a warning to the response if a user has a new home on a configured store whose keys lack a right there.
+    pub(super) async fn warn_of_missing_right(&self, before: &State, after: &State, username: &Username) {
+        let Some((core, user)) = self.core.as_ref().zip(after.user(username)) else { return };
+        if before.user(username).is_some_and(|before| before.home == user.home) {
+            return;
+        }
+
+        // A store that does not answer shows in the node's health.
+        let timeout = request_context::cap_timeout(2 * PROBE_TIMEOUT) / 2;
+        if let Ok(Ok(Some(problem))) = tokio::time::timeout(timeout, core.missing_right(&user.home)).await {
+            request_context::warn(format!("home_dir: {problem}"));
+        }
+    }
+
     /// Tries the store of a user, or of a record of this kind, without saving it. Returns its problem, if it has one.
     pub async fn test_store(
         &self,

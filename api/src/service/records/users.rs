@@ -243,7 +243,10 @@ impl Service {
         self.warn_of_user(caller, &before, &after, &username);
         // The report must not count a later change of somebody else.
         if after.user(&username).is_none_or(|user| user.revision <= changed.index) {
-            self.report(caller, &before, &after, Subject::User(username)).await;
+            self.report(caller, &before, &after, Subject::User(username.clone())).await;
+        }
+        if caller.role.is_none() && !caller.in_bulk {
+            self.warn_of_missing_right(&before, &after, &username).await;
         }
         Ok(changed)
     }
