@@ -117,6 +117,15 @@ def test_a_rename_keeps_all_claims_and_scp_drops_them(any_s3, user_on, order):
     assert claims_of(any_s3, f"{user.place}/g") == {}
 
 
+def test_a_rename_is_refused_if_it_cannot_keep_the_metadata(s3, user_on):
+    user = user_on(s3)
+    s3.s3.put_object(Bucket="bucket", Key=f"{user.place}/f", Body=b"old", Metadata={"name": "two  spaces"})
+
+    pytest.raises(OSError, user.client().rename, "f", "g").match("metadata must be ASCII")
+
+    user.assert_holds({"f": 3})
+
+
 @pytest.mark.long
 def test_a_file_that_overtakes_a_rename_keeps_none_of_its_tags(ceph_s3, user_on):
     def overtake(request):

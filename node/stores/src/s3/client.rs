@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use base64::prelude::*;
 use bytes::Bytes;
 use flotilla_vfs::{VfsError, VfsResult};
-use http::{Method, Request};
+use http::{HeaderValue, Method, Request};
 use parking_lot::Mutex;
 use reqsign_aws_v4::Credential;
 use reqsign_core::{Context, Signer};
@@ -117,6 +117,12 @@ impl Server for S3 {
             head.headers.insert("content-md5", checksum.parse().expect("Base64 fits a header"));
         }
         if let Some(signer) = signer {
+            // reqsign takes only ASCII. It also does not join a run of spaces, as the store does before its check.
+            let is_signable = |value: &HeaderValue| value.to_str().is_ok_and(|text| !text.contains("  "));
+            if !head.headers.values().all(is_signable) {
+                return Err(VfsError::Invalid("the file's metadata must be ASCII, without two spaces in a row"));
+            }
+
             let signed = signer.sign(&mut head, None).await;
             signed.map_err(|error| unknown_outcome(format!("no credentials for the store: {error}")))?;
         }
