@@ -259,7 +259,8 @@ impl<'a> Selection<'a> {
 
         // A store may list other attributes than it gives here, so a difference alone proves no change.
         let now = self.session().lstat(&absolute).await?;
-        if (now.mtime.0, now.size) != (entry.modified, entry.size) && now.ctime.0 >= began {
+        let is_same_version = entry.version == Some(version_digest(&now));
+        if !is_same_version && (now.mtime.0, now.size) != (entry.modified, entry.size) && now.ctime.0 >= began {
             return Err(Failure::new(StatusCode::CONFLICT, "it has changed meanwhile"));
         }
         Ok(self.session().remove(&absolute).await?)
