@@ -4,7 +4,7 @@ import os
 
 import pytest
 from support.cluster import MIB
-from support.proxy import lose_answer
+from support.proxy import answer, lose_answer
 
 
 def requests_of(user, work, *arguments):
@@ -48,6 +48,30 @@ def test_scp_downloads_nothing_of_the_file_that_it_replaces(s3, user_on, order):
         order.write_bytes(os.urandom(size))
         assert f"GET /bucket/{user.place}/f" not in requests_of(user, user.scp, order, "f")
         assert sftp.read("f") == order.read_bytes()
+
+
+def test_a_connection_is_not_used_again_after_a_failed_condition(s3, user_on):
+    """MinIO closes it, and does not say so."""
+
+    def note_use(request):
+        request.was_used = True
+        return request.forward()
+
+    def refuse(request):
+        request.was_used = False
+        refused.append(request)
+        return answer(412, "PreconditionFailed")(request)
+
+    # The proxy has one handler for all requests of a connection.
+    refused = []
+    user = user_on(s3)
+    user.proxy.usual = note_use
+    user.proxy.once(r"PUT \S*/f$", refuse)
+
+    user.client().write("f", b"x")
+
+    assert not refused[0].was_used
+    assert user.files() == {"f": 1}
 
 
 def test_a_probe_outlasts_lost_answers_and_serves_all_users_of_the_bucket(s3, user_on):

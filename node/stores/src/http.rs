@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_vfs::{Buffer, VfsError, VfsResult};
-use http::{Request, Response, Uri};
+use http::{Request, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper_rustls::{ConfigBuilderExt, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::capture_connection;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
 use tokio::time::timeout;
@@ -84,9 +85,18 @@ impl Http {
     }
 
     /// Sends a request and waits for the response headers. The caller must apply a timeout.
-    pub(crate) async fn begin(&self, request: Request<Body>) -> VfsResult<Response<Incoming>> {
-        let unreached = |why| VfsError::StorageRefused(format!("the store cannot be reached: {why}"));
+    pub(crate) async fn begin(&self, mut request: Request<Body>) -> VfsResult<Response<Incoming>> {
+        let connection = capture_connection(&mut request);
         let response = self.client.request(request).await;
+
+        // MinIO closes the connection after a failed condition, without saying so. A further request would be lost.
+        if response.as_ref().is_ok_and(|response| response.status() == StatusCode::PRECONDITION_FAILED)
+            && let Some(connected) = &*connection.connection_metadata()
+        {
+            connected.poison();
+        }
+
+        let unreached = |why| VfsError::StorageRefused(format!("the store cannot be reached: {why}"));
         response.map_err(|error| if error.is_connect() { unreached(cause(&error)) } else { incomplete_response(error) })
     }
 }
