@@ -76,17 +76,21 @@ def test_a_short_page_does_not_end_a_listing(any_swift, user_on):
     user.assert_exact()
 
 
+def assert_has_own_quota_of_ten_bytes(cluster, account):
+    sftp = Client.log_in(cluster.ports[0], f"{account}:tester", password="testing")
+    sftp.mkdir(f"of-{account}")
+    sftp.write(f"of-{account}/f", bytes(10))
+
+    pytest.raises(OSError, sftp.write, f"of-{account}/g", b"x").match("quota")
+    assert sftp.listdir() == [f"of-{account}"]
+
+
 @pytest.mark.long
 def test_two_customers_of_ceph_write_and_have_a_quota_each(ceph_swift, cluster_with):
     cluster = cluster_with(f"[stores.pass_through]\nquota_size = 10\nswift.auth_url = '{ceph_swift.url}/auth/v1.0'", 1)
 
     for account in ["passed", "policy"]:
-        sftp = Client.log_in(cluster.ports[0], f"{account}:tester", password="testing")
-        sftp.mkdir(f"of-{account}")
-        sftp.write(f"of-{account}/f", bytes(10))
-
-        pytest.raises(OSError, sftp.write, f"of-{account}/g", b"x").match("quota")
-        assert sftp.listdir() == [f"of-{account}"]
+        assert_has_own_quota_of_ten_bytes(cluster, account)
 
 
 @pytest.mark.long
@@ -103,12 +107,7 @@ def test_cephs_customers_leave_the_shared_home_of_earlier_releases(ceph, ceph_sw
         ok(cluster.rest("POST", "users", record))
 
     for account in accounts:
-        sftp = Client.log_in(cluster.ports[0], f"{account}:tester", password="testing")
-        sftp.mkdir(f"of-{account}")
-        sftp.write(f"of-{account}/f", bytes(10))
-
-        pytest.raises(OSError, sftp.write, f"of-{account}/g", b"x").match("quota")
-        assert sftp.listdir() == [f"of-{account}"]
+        assert_has_own_quota_of_ten_bytes(cluster, account)
 
 
 @pytest.mark.long
