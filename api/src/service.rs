@@ -372,6 +372,10 @@ impl Service {
                 if flotilla_auth::foreign::is_newer_form(&hash) {
                     self.require_feature_level(flotilla_model::level::MORE_HASHES, "this kind of password hash")?;
                 }
+                if flotilla_auth::stored::is_des(&hash) {
+                    self.require_feature_level(flotilla_model::level::DES_HASHES, "a DES password hash")?;
+                    request_context::warn("password: only the first eight characters count in a DES hash".to_owned());
+                }
                 return Ok(hash);
             }
             Password::ToHash(password) => password,

@@ -98,7 +98,7 @@ async fn the_text_of_a_hash_is_no_password_by_any_way() {
             }
         }
     }
-    assert_eq!(kept, 42 * 4, "as they are and with a line end, of a user and an admin");
+    assert_eq!(kept, 43 * 4, "as they are and with a line end, of a user and an admin");
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 pub(crate) mod argon2;
 pub(crate) mod bcrypt;
+pub(crate) mod des_crypt;
 mod digest;
 mod md5_crypt;
 pub(crate) mod pbkdf2;
@@ -44,10 +45,11 @@ pub(crate) fn parse(text: &str) -> Result<Hash, HashError> {
     };
     let text = &*stored::canonical(text);
     let parsed = match kind {
-        HashKind::DesCrypt | HashKind::GostYescrypt => return Err(HashError::NotVerified(kind)),
+        HashKind::GostYescrypt => return Err(HashError::NotVerified(kind)),
         _ if text.len() > MAX_HASH_BYTES => None,
         HashKind::Argon2id | HashKind::Argon2 => argon2::parse(text),
         HashKind::Bcrypt => bcrypt::parse(text),
+        HashKind::DesCrypt => des_crypt::parse(text),
         HashKind::Md5Crypt => md5_crypt::parse(text),
         HashKind::ShaCrypt => sha_crypt::parse(text),
         HashKind::Yescrypt => yescrypt::parse(text),

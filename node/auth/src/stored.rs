@@ -44,7 +44,7 @@ impl HashKind {
 
     /// Returns whether `verify_password` supports this kind. An unsupported hash would lock its user out.
     pub fn is_verified(self) -> bool {
-        !matches!(self, HashKind::DesCrypt | HashKind::GostYescrypt)
+        self != HashKind::GostYescrypt
     }
 }
 
@@ -182,6 +182,11 @@ pub fn is_known_to_sftpgo(hash: &str) -> bool {
     let in_small_hex = |digest: &str| is_hex(digest) && !digest.bytes().any(|digit| digit.is_ascii_uppercase());
     crypts.iter().any(|head| hash.starts_with(head)) && !crate::kind::pbkdf2::is_passlib_format(hash)
         || ["{MD5}", "{SHA256}", "{SHA512}"].iter().any(|head| hash.strip_prefix(head).is_some_and(in_small_hex))
+}
+
+/// Returns whether this is a DES hash in its stored form, which needs the feature level `DES_HASHES`.
+pub fn is_des(hash: &str) -> bool {
+    known(hash) == Some(HashKind::DesCrypt)
 }
 
 fn known(text: &str) -> Option<HashKind> {

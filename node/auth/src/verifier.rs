@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use crate::kind::bcrypt;
+use crate::kind::{bcrypt, des_crypt};
 use crate::password::{MAX_PASSWORD_BYTES, check_hash, hash_password, verify_password};
 use crate::secret::Secret;
 
@@ -120,7 +120,9 @@ impl Verifier {
     pub async fn upgrade(&self, of: PasswordOwner, stored: &str, password: &Secret) -> Option<UpgradePassword> {
         // In these cases several passwords match the old hash, and this may not be the original. HMAC and bcrypt pad
         // with NUL.
-        let is_one_of_many = bcrypt::ignores_tail(stored, password.expose()) || password.expose().contains(&0);
+        let typed = password.expose();
+        let is_one_of_many =
+            bcrypt::ignores_tail(stored, typed) || des_crypt::ignores_tail(stored, typed) || typed.contains(&0);
         if is_argon2id(stored) || is_one_of_many {
             return None;
         }

@@ -123,3 +123,12 @@ pub const UPLOAD_MODES: u32 = 15;
 pub const RESUMED_UPLOADS: u32 = 15;
 /// Appends that write a new version of their file wait for each other (`UploadOrigin::AppendQueue`).
 pub const APPEND_QUEUES: u32 = 15;
+/// `denied_protocols` may hold `DAV`, which ends no session.
+pub const DENIED_WEBDAV: u32 = 15;
+/// Users may have DES hashes.
+pub const DES_HASHES: u32 = 15;
+/// An import removes the safe ranges that its source has deleted.
+pub const REMOVES_LIST_ENTRIES: u32 = 15;
+/// A source opens only an account that it has closed, and removes only groups that it has given. A directory creates no
+/// user whose row waits, and an import takes over the users that its directory has created.
+pub const SEPARATE_SOURCES: u32 = 15;

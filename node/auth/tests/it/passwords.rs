@@ -56,6 +56,15 @@ async fn a_hash_is_upgraded_unless_that_could_lock_its_true_password_out() {
     assert_eq!(upgrade(&new, "secret").await, None);
     let (long, typed) = (bcrypt::hash("x".repeat(80), 4).unwrap(), "x".repeat(72));
     assert_eq!((verify_password(&long, typed.as_bytes()), upgrade(&long, &typed).await), (Ok(true), None));
+
+    // These are libc's hashes of "kestrel" and "kestrel over".
+    let (short, long) = ("{CRYPT}ab7NuwOHHqjbg", "{CRYPT}Z9HeSqBq4TrGI");
+    assert_eq!(verify_password(&upgrade(short, "kestrel").await.unwrap(), b"kestrel"), Ok(true));
+    for typed in ["kestrel ", "kestrel over", "kestrel oevr"] {
+        assert_eq!((verify_password(long, typed.as_bytes()), upgrade(long, typed).await), (Ok(true), None));
+    }
+    assert_eq!(verify_password(long, b"kestrel"), Ok(false));
+    assert_eq!(verify_password(short, b"kestrel\0"), Ok(false));
 }
 
 #[tokio::test]

@@ -45,7 +45,7 @@ fn what_is_verified_lets_the_password_in_and_not_the_hash() {
         assert_eq!(verify_password(&canonical(hash), hash.as_bytes()), Ok(false), "{hash}");
         seen += 1;
     }
-    assert_eq!(seen, 42);
+    assert_eq!(seen, 43);
 }
 
 /// `check_hash` refuses a truncated hash, and neither panics nor accepts an excessive cost when any character is
