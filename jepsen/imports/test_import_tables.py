@@ -13,12 +13,14 @@ import uuid
 from pathlib import Path
 
 import pytest
-from databases import Sqlite
+from databases import MariaDb, Sqlite
 from foreign_tables import PASSWORD, Table, as_csv, from_script
 from sftpgo_source import Sftpgo
 from support.cluster import PROGRAM
+from support.cluster import Client as SftpClient
 from support.ftp_clients import PASSWORD as SFTPGO_PASSWORD
 from support.portal_cluster import Browser, Client, PortalCluster
+from support.processes import soon
 
 SEEDS = range(int(os.environ.get("FLOTILLA_SEEDS", "10")))
 VECTORS = Path(__file__).parents[2] / "node/auth/tests/it/foreign.tsv"
@@ -118,8 +120,11 @@ def test_no_other_column_takes_the_place_of_a_lost_one(cluster, plan, tmp_path, 
     assert cluster.get(f"users/{name}") == before
     assert [cluster.get(f"users/{name}{end}")["status"] for end in ["-stays", "-goes"]] == [1, 0]
 
-    plan(*words, f"--field={field}={rival}")
+    plan(*(word for word in words if word != f"--field={field}={column}"), f"--field={field}={rival}")
     assert cluster.get(f"users/{name}") != before
+
+    # A job whose last option has overridden an earlier one goes on.
+    plan(*words, f"--field={field}={rival}")
 
 
 def test_a_lost_allow_list_stays_in_force_beside_an_empty_deny_list(cluster, plan, tmp_path):
@@ -146,6 +151,105 @@ def test_a_start_date_and_a_lockout_both_disable(plan, tmp_path):
     done = plan("csv", "old.csv", "--field=disabled_until=valid_from", "--field=disabled_until=LockoutEnd")
 
     assert "1 enabled, 2 disabled" in done.stdout
+
+
+def test_the_advice_about_a_second_status_column_opens_no_account(cluster, plan, tmp_path):
+    def table(*columns, closed):
+        rows = [{"login": name, "password": PASSWORD} for name in ["both", "Status", "FtpEnabled"]]
+        cells = [{column: int(row["login"] not in [column, closed]) for column in columns} for row in rows]
+        return as_csv(tmp_path, [row | more for row, more in zip(rows, cells, strict=True)])
+
+    def admitted():
+        return [name for name in ["both", "Status", "FtpEnabled"] if logs_in(cluster, name, PASSWORD)]
+
+    words = [*table("Status", "FtpEnabled", closed=None), *PORTAL, "--password-format=clear", "--apply"]
+    answer = offered("--field", plan(*words, code=4).stderr)
+    assert answer == ["--field", "status=Status", "--field", "status=FtpEnabled"]
+    plan(*words, *answer)
+    assert admitted() == ["both"]
+
+    # One column goes on closing accounts while the other is lost.
+    table("Status", closed="both")
+    assert 'column "FtpEnabled"' in plan(*words, *answer, code=4).stderr
+    assert admitted() == []
+
+
+@pytest.mark.parametrize(
+    ("column", "fields"),
+    [("IsInactive", "disabled deleted"), ("ftp_allowed", "status"), ("not_enabled", "status disabled deleted")],
+)
+def test_a_flag_is_offered_only_the_fields_that_keep_its_meaning(plan, tmp_path, column, fields):
+    words = as_csv(tmp_path, [{"login": "flagged", column: "1"}])
+
+    assert offered("--field", plan(*words, code=4).stderr)[1::2] == [f"{field}={column}" for field in fields.split()]
+
+
+def test_a_session_begins_in_pure_ftpds_start_folder_also_after_an_earlier_round(cluster, plan, tmp_path):
+    rows = [{"User": "starter", "Password": PASSWORD, "Dir": "/ftp/starter/./in"}]
+    words = [*as_csv(tmp_path, rows), "--password-format=clear", f"--home=/ftp={cluster.files.folder}", "--apply"]
+    plan(*words, "--without=filters.start_directory")
+    assert not cluster.get("users/starter")["filters"].get("start_directory")
+
+    plan(*words)
+    client = SftpClient.log_in(cluster.ports[0], "starter", password=PASSWORD)
+    client.write("order.csv", b"1")
+    client.leave()
+
+    assert (cluster.files.folder / "starter/in/order.csv").exists()
+
+
+@pytest.mark.parametrize(("column", "other"), [("ipaccess", "127.0.0.1"), ("allowed_ips", "*")])
+def test_an_empty_list_of_addresses_is_named_until_its_meaning_is_given(cluster, plan, tmp_path, column, other):
+    cells = {f"{column}-empty": "", f"{column}-open": other}
+    rows = [{"login": name, "password": PASSWORD, column: cell} for name, cell in cells.items()]
+    words = [*as_csv(tmp_path, rows), *PORTAL, "--password-format=clear", "--apply"]
+    warning = plan(*words).stderr
+    assert f"is empty for {column}-empty, who" in warning
+
+    nobody, everybody = (shlex.split(answer) for answer in re.findall("`(.*?)`", warning))
+    for answer, admitted in [(nobody, [False, True]), (everybody, [True, True])]:
+        assert "warning" not in plan(*words, *answer).stderr
+        assert [logs_in(cluster, name, PASSWORD) for name in cells] == admitted
+
+
+def test_a_plan_names_what_will_fail_for_a_working_partner(plan, tmp_path):
+    users = [{"username": name, "status": 1, "permissions": {"/": ["*"]}} for name in ["Acme", "lower"]]
+    (tmp_path / "dump.json").write_text(json.dumps({"users": users, "version": 17}))
+
+    said = plan("sftpgo", "dump.json").stdout
+
+    assert "sftp.rename_replaces" in said and "as MySQL does: Acme. " in said
+
+
+@pytest.fixture
+def mariadb(tmp_path):
+    yield from MariaDb(tmp_path).serve()
+
+
+def test_proftpds_usual_table_warns_only_of_its_des_hashes(cluster, plan, tmp_path, mariadb):
+    def stored(name):
+        users = cluster.get("dumpdata?output-data=1")["users"]
+        return next(user["password"] for user in users if user["username"] == name)
+
+    mariadb.sql("""CREATE TABLE ftpuser (id serial, userid text, passwd text, shell text DEFAULT '/sbin/nologin',
+            count int DEFAULT 3, accessed datetime DEFAULT NOW(), modified datetime DEFAULT NOW());
+        INSERT INTO ftpuser (userid, passwd)
+        VALUES ('des-short', ENCRYPT('kestrel')), ('des-long', ENCRYPT('kestrel over'))""")
+    (tmp_path / "old.url").write_text(mariadb.url)
+    words = ["sql", "--url-file=old.url", "--preset=proftpd", *PORTAL, "--apply"]
+    refused = plan(*words, code=4)
+    assert "--password-format des" in refused.stdout and "warning" not in refused.stderr
+
+    words.append("--password-format=des")
+    assert "warning: only the first eight characters" in plan(*words).stderr
+    assert logs_in(cluster, "des-long", "kestrel oevr") and not logs_in(cluster, "des-long", "kestrel")
+    assert logs_in(cluster, "des-short", "kestrel")
+    soon(lambda: stored("des-short").startswith("$argon2id$"), 20)
+
+    # The typo has not become the password.
+    assert stored("des-long").startswith("{CRYPT}")
+    assert logs_in(cluster, "des-long", "kestrel over")
+    assert "2 unchanged" in plan(*words).stdout
 
 
 @pytest.mark.parametrize("seed", SEEDS)

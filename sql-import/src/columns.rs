@@ -54,20 +54,35 @@ pub fn to_record(layout: &Layout) -> Columns {
     columns
 }
 
-/// Returns the field's earlier column if it is lost: the source lacks it although `mapping` names it, or `rule` has
+/// Removes the columns that a later `--field` has overridden, as it did before the field took several. The last round
+/// has then recorded the last column, and the others are gone or ignored.
+pub(crate) fn drop_overridden(mapping: &Mapping, field: &str, rule: &mut Rule, present: &[String]) {
+    let Some(earlier) = mapping.earlier_columns.get(field) else { return };
+    let Some(last) = rule.more_columns.last().filter(|last| normalize(shortened(last)) == normalize(earlier)) else {
+        return;
+    };
+
+    let is_ignored = |name: &str| is_listed(&mapping.without, name) || is_listed(&mapping.harmless, name);
+    let counts = |name: &&String| *name == last || (is_listed(present, name) && !is_ignored(name));
+    let mut kept = Vec::from_iter(rule.columns().filter(counts).cloned());
+    rule.column = Some(kept.remove(0));
+    rule.more_columns = kept;
+}
+
+/// Returns an earlier column of the field if it is lost: the source lacks it although `mapping` names it, or `rule` has
 /// only guessed another.
-pub(crate) fn lost_by<'a>(mapping: &'a Mapping, field: &str, rule: &Rule, present: &[String]) -> Option<&'a String> {
+pub(crate) fn lost_by(mapping: &Mapping, field: &str, rule: &Rule, present: &[String]) -> Option<String> {
     let earlier = mapping.earlier_columns.get(field)?;
     let column = rule.column.as_ref()?;
     let is_same = normalize(shortened(column)) == normalize(earlier);
 
-    let is_named = mapping.fields.get(field).is_some_and(|given| given.column.is_some());
-    let is_lost = if is_named {
-        is_same && rule.more_columns.iter().chain([column]).any(|name| !is_listed(present, name))
-    } else {
-        !is_same && !LABEL_FIELDS.contains(&field) && !is_listed(&mapping.without, earlier)
-    };
-    is_lost.then_some(earlier)
+    if mapping.names_column(field) {
+        let missing = rule.columns().find(|name| !is_listed(present, name))?;
+        return is_same.then(|| shortened(missing).to_owned());
+    }
+
+    let is_lost = !is_same && !LABEL_FIELDS.contains(&field) && !is_listed(&mapping.without, earlier);
+    is_lost.then(|| earlier.clone())
 }
 
 /// Returns the earlier columns whose fields the effective mapping neither provides nor leaves out on purpose.
@@ -91,7 +106,8 @@ pub(crate) fn questions(lost: &Columns) -> impl Iterator<Item = String> {
     lost.iter().map(|(field, column)| {
         format!(
             "column {column:?} has provided {field} in an earlier round, and the columns have changed: \
-             `--field {field}=COLUMN` names the right one, and `--without {field}` lets the users in without it"
+             `--field {field}=COLUMN` names the right one in place of an option for the lost one, and \
+             `--without {field}` lets the users in without it"
         )
     })
 }

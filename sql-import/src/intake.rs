@@ -7,7 +7,8 @@ use flotilla_auth::stored;
 use crate::catalog::Catalog;
 use crate::columns::{self, Columns};
 use crate::fields::{self, CellType, FIELDS, Field};
-use crate::mapping::{Mapping, PasswordFormat, REPEATABLE_FIELD, Rule};
+use crate::mapping::{Mapping, PasswordFormat, REPEATABLE_FIELDS, Rule};
+use crate::remarks::Remarks;
 use crate::row::{BoundField, Mapper, Outcome, Password, Row};
 use crate::unused::UnusedColumn;
 use crate::unused::values::{ColumnValues, ValueCounter};
@@ -20,12 +21,13 @@ pub struct Layout {
     /// The effective mapping, including guessed columns.
     pub mapping: Mapping,
     pub unused_columns: Vec<String>,
-    /// The columns of the last round whose loss the operator has yet to accept. The mapping lacks their fields.
+    /// The columns of the last round whose loss the operator has yet to accept. The mapping lacks their fields,
+    /// unless another column of the field remains.
     pub lost_columns: Columns,
     /// Each unused column that has a value, and that the mapping does not exclude. The operator is warned of these.
     pub unused_values: Vec<ColumnValues>,
-    /// Warnings that passwords may be misread.
-    pub password_doubts: Vec<String>,
+    /// Warnings that cells may be misread, or that passwords are weak.
+    pub doubts: Vec<String>,
     /// A message for each lost column, and each unused one that seems to restrict users. The operator must map or
     /// exclude these columns before an import can be planned.
     pub questions: Vec<String>,
@@ -72,6 +74,7 @@ pub(crate) struct Intake<'a> {
     counters: Vec<ValueCounter>,
     /// The number of clear-text passwords that may be hashes, and the first user with one.
     possible_hashes: Option<(u64, String)>,
+    remarks: Remarks,
     take: &'a mut dyn FnMut(Row) -> Result<()>,
 }
 
@@ -84,6 +87,7 @@ impl<'a> Intake<'a> {
             unused: Vec::new(),
             counters: Vec::new(),
             possible_hashes: None,
+            remarks: Remarks::default(),
             take,
         }
     }
@@ -118,16 +122,22 @@ impl<'a> Intake<'a> {
             columns.join(", ")
         };
         for field in FIELDS.iter().filter(|field| !mapping.excludes(field.name)) {
-            let Some(rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
+            let Some(mut rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
+            columns::drop_overridden(&mapping, field.name, &mut rule, &columns);
+            check_more_columns(field, &rule)?;
             if let Some(lost) = columns::lost_by(&mapping, field.name, &rule, &columns) {
-                self.layout.lost_columns.insert(field.name.into(), lost.clone());
+                self.layout.lost_columns.insert(field.name.into(), lost);
+                // The field's other columns go on closing accounts.
+                let remaining = rule.columns().filter(|_| mapping.names_column(field.name));
+                for at in remaining.filter_map(|name| position(&columns, name, &choices).ok()) {
+                    self.mapper.fields.push(BoundField { field, rule: rule.clone(), at: Some(at) });
+                }
                 continue;
             }
 
             let at =
                 rule.column.as_ref().map(|name| position(&columns, name, &choices).context(field.name)).transpose()?;
             for name in &rule.more_columns {
-                ensure!(field.name == REPEATABLE_FIELD, "{}: only {REPEATABLE_FIELD} takes more_columns", field.name);
                 let at = Some(position(&columns, name, &choices).context(field.name)?);
                 self.mapper.fields.push(BoundField { field, rule: rule.clone(), at });
             }
@@ -184,6 +194,18 @@ impl<'a> Intake<'a> {
                 self.possible_hashes.get_or_insert_with(|| (0, row.username.clone())).0 += 1;
             }
         }
+        self.remarks.note(&row, self.mapper.allowed_addresses(&cells));
+        (self.take)(row)
+    }
+
+    /// Refuses a row that has more than its `cells`. Its status and credentials still count, but its rights are unknown.
+    pub fn partly_read_row(&mut self, number: u64, cells: &[impl AsRef<[u8]>], why: String) -> Result<()> {
+        let cells: Vec<&[u8]> = cells.iter().map(AsRef::as_ref).collect();
+        let mut row = self.mapper.row(&self.layout.mapping, number, &cells);
+        if !matches!(row.outcome, Outcome::Skipped(_)) {
+            row.refuse(why);
+            row.rights = None;
+        }
         (self.take)(row)
     }
 
@@ -211,14 +233,15 @@ impl<'a> Intake<'a> {
         layout.lost_columns.extend(columns::absent_restrictions(&layout.mapping));
         layout.questions.extend(columns::questions(&layout.lost_columns));
         layout.unused_values = self.counters.into_iter().filter_map(ValueCounter::finish).collect();
-        layout.password_doubts = Vec::from_iter(unused_salt(&layout));
+        layout.doubts = Vec::from_iter(unused_salt(&layout));
+        self.remarks.add_to(&mut layout);
 
         if let Some((count, user)) = self.possible_hashes {
             let doubt =
                 format!("{count} of the clear passwords may be hashes, as for user {user}: each logs in as it is");
             let formats = &layout.mapping.password_formats;
             if formats.contains(&PasswordFormat::Clear) && !formats.contains(&PasswordFormat::AllClear) {
-                layout.password_doubts.push(format!("{doubt}; `--password-format all-clear` says that none is a hash"));
+                layout.doubts.push(format!("{doubt}; `--password-format all-clear` says that none is a hash"));
             } else {
                 layout.notes.push(doubt);
             }
@@ -233,6 +256,21 @@ impl<'a> Intake<'a> {
         let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
         (self.take)(Row::new(number, name.map_or(&[], AsRef::as_ref), outcome))
     }
+}
+
+fn check_more_columns(field: &Field, rule: &Rule) -> Result<()> {
+    if rule.more_columns.is_empty() {
+        return Ok(());
+    }
+
+    let name = field.name;
+    ensure!(REPEATABLE_FIELDS.contains(&name), "{name}: only {} take more_columns", REPEATABLE_FIELDS.join(", "));
+    // A value that the list lacks would leave its account open.
+    ensure!(
+        rule.yes.is_empty() || !matches!(field.read_as, CellType::Disabled | CellType::Deleted),
+        "{name}: several columns cannot share a list `yes`: combine them in a --query"
+    );
+    Ok(())
 }
 
 fn unused_salt(layout: &Layout) -> Option<String> {

@@ -11,6 +11,7 @@ mod fields;
 mod intake;
 pub mod mapping;
 pub mod plan;
+mod remarks;
 pub mod row;
 pub mod source;
 pub mod suggest;

@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::columns::Columns;
 
-/// The field that takes several columns, because a table may have both a start date and a lockout's end.
-pub const REPEATABLE_FIELD: &str = "disabled_until";
+/// The fields that take several columns. Each column can close the account.
+pub const REPEATABLE_FIELDS: [&str; 4] = ["status", "disabled", "disabled_until", "deleted"];
 
 /// Selects the rows to read, assigns columns to fields, and defines how their values are interpreted.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -74,7 +74,7 @@ pub struct Mapping {
 #[serde(default, deny_unknown_fields)]
 pub struct Rule {
     pub column: Option<String>,
-    /// Further columns for [`REPEATABLE_FIELD`]. Each of them can disable the user.
+    /// Further columns for one of [`REPEATABLE_FIELDS`]. They share the rest of this rule.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub more_columns: Vec<String>,
     /// A constant for the field, used if no column is mapped or the row's cell is empty. In a home path, `%username%`
@@ -87,6 +87,12 @@ pub struct Rule {
     pub yes: Vec<String>,
 }
 
+impl Rule {
+    pub fn columns(&self) -> impl Iterator<Item = &String> {
+        self.column.iter().chain(&self.more_columns)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum PasswordFormat {
@@ -94,6 +100,8 @@ pub enum PasswordFormat {
     Clear,
     /// Every value that contains no known hash is a clear-text password
     AllClear,
+    /// 13 characters are a DES hash, as from MySQL's ENCRYPT(). Only eight characters of the password count
+    Des,
     /// Digests in hexadecimal, base64 or raw bytes; likewise the formats below
     Md5,
     Sha1,
@@ -132,6 +140,11 @@ pub enum DateOrder {
 }
 
 impl Mapping {
+    /// Returns the directory that checks all users, or an empty text.
+    pub fn directory(&self) -> &str {
+        self.fields.get("checked_by").and_then(|rule| rule.value.as_deref()).unwrap_or_default()
+    }
+
     pub fn read(file: &Path) -> Result<Mapping> {
         let read = || anyhow::Ok(toml::from_str(&flotilla_auth::text::read_small(file)?)?);
         read().with_context(|| file.display().to_string())
@@ -178,6 +191,7 @@ impl Mapping {
             "permissions" => &["permissions", "writable", "read_only"],
             "expiration_date" => &["expiration_date", "password_expires"],
             "status" => &["status", "disabled", "disabled_until", "shell"],
+            "start_directory" => &["filters", "home_dir"],
             "data_transfer" => &["upload_data_transfer", "download_data_transfer", "total_data_transfer"],
             _ if crate::fields::FIELDS.iter().any(|known| known.name == field) => &[field],
             // The other rules are filters.
@@ -185,6 +199,10 @@ impl Mapping {
         };
         let is_covered = |name: &&str| self.fields.contains_key(*name) || self.excludes(name);
         feeding.iter().any(is_covered) || field == "public_keys" && self.keys.is_some()
+    }
+
+    pub(crate) fn names_column(&self, field: &str) -> bool {
+        self.fields.get(field).is_some_and(|rule| rule.column.is_some())
     }
 
     pub(crate) fn excludes(&self, name: &str) -> bool {

@@ -25,6 +25,9 @@ pub use self::rights::Rights;
 /// request to a node.
 pub(crate) const MAX_USER_BYTES: usize = 256 << 10;
 
+/// The value of `allowed_ip` that disables a user.
+pub(crate) const NOBODY: &str = "nobody";
+
 /// A row of the source, with the result of its conversion.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
@@ -194,6 +197,12 @@ impl Mapper {
         let bound =
             self.fields.iter().find(|bound| bound.field.read_as == CellType::Size && bound.rule.unit.is_none())?;
         str::from_utf8(cells[bound.at?]).ok().map(str::trim)
+    }
+
+    /// Returns the row's allowed addresses, if a column has them.
+    pub fn allowed_addresses<'a>(&'a self, cells: &[&'a [u8]]) -> Option<&'a [u8]> {
+        let bound = self.fields.iter().find(|bound| bound.field.name == "allowed_ip" && bound.at.is_some())?;
+        Some(bound.cell(cells).trim_ascii())
     }
 
     fn outcome(&self, mapping: &Mapping, cells: &[&[u8]]) -> Result<Outcome> {

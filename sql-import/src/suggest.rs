@@ -52,7 +52,7 @@ async fn try_mapping(source: &Source, explicit: Mapping) -> Result<String> {
         seen.rows_read
     ));
     text.extend(reasons.values().map(|(rows, why)| comment(&format!("{rows} refused so far: {why}"))));
-    text.extend(layout.questions.iter().chain(&layout.password_doubts).map(|question| comment(question)));
+    text.extend(layout.questions.iter().chain(&layout.doubts).map(|question| comment(question)));
     text += &toml::to_string(&layout.mapping)?;
     text.extend(
         seen.homes.iter().map(|(parent, homes)| {

@@ -64,6 +64,9 @@ pub struct Summary {
     /// Why the plan leaves new users out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<String>,
+    /// `None` if the cluster cannot hold a directory back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<Directory>,
     /// The defaults that apply where the source has no value.
     #[serde(default)]
     pub assumed: Vec<String>,
@@ -73,6 +76,15 @@ pub struct Summary {
     /// path.
     #[serde(skip)]
     depth: Option<usize>,
+}
+
+/// The directory that checks the source's users. It creates no user while rows wait.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Directory {
+    /// It may be empty. A directory can also name the source, with `after_import`.
+    pub name: String,
+    /// Whether the plan leaves a row without a user.
+    pub has_waiting_rows: bool,
 }
 
 /// Counts of the users read from the source. Each user counts in exactly one of `enabled`, `disabled` and `expired`.
@@ -127,7 +139,7 @@ impl Summary {
             fields: fields.collect(),
             unused_columns: layout.unused_columns,
             unused_values: layout.unused_values,
-            notes: [layout.notes, layout.password_doubts].concat(),
+            notes: [layout.notes, layout.doubts].concat(),
             assumed,
             ..Summary::default()
         }
@@ -139,6 +151,13 @@ impl Summary {
 
     pub fn count_records(&self, verdicts: &[Verdict]) -> u64 {
         self.records.values().flat_map(|counts| verdicts.iter().filter_map(|verdict| counts.get(verdict))).sum()
+    }
+
+    pub fn note_directory(&mut self, name: &str, has_waiting_rows: bool) {
+        if has_waiting_rows && !name.is_empty() {
+            self.notes.push(format!("directory {name} will create no user while a row here has none"));
+        }
+        self.directory = Some(Directory { name: name.into(), has_waiting_rows });
     }
 
     pub fn note_password(&mut self, password: Option<&Password>) {

@@ -27,6 +27,9 @@ use crate::{ClusterFacts, Layout, web_access};
 /// The maximum number of rows in an import source. A node could not hold this many users in memory anyway.
 const MAX_ROWS: u64 = 20_000_000;
 
+const RENAME_NOTE: &str = "SFTP's plain RENAME replaces a file in SFTPGo, and fails here unless the nodes set \
+    sftp.rename_replaces";
+
 /// Collects the rows of an import source in a temporary file, and indexes their names and homes for the later conflict
 /// check.
 pub struct Survey {
@@ -132,6 +135,7 @@ impl Survey {
             let (rights, note) = web_access::rights(catalog, &layout.mapping);
             portal = rights;
             layout.notes.push(note);
+            layout.notes.push(RENAME_NOTE.into());
         }
         let mut installation = catalog.fit_groups(&layout.mapping, cluster);
         if self.has_references || installation.concerns_every_user() || !portal.is_empty() {

@@ -3,13 +3,14 @@
 //! reports every unused column.
 
 mod date_names;
+mod status_names;
 pub(crate) mod values;
 
 use flotilla_sftpgo::quoted;
 
 use self::date_names::DateMeaning;
 use crate::fields::normalize;
-use crate::mapping::Mapping;
+use crate::mapping::{Mapping, REPEATABLE_FIELDS};
 use crate::value::{self, date, number};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -149,10 +150,13 @@ impl UnusedColumn {
             }
             RestrictionKind::Addresses => ("a list of addresses", "allowed_ip denied_ip", "enforces it"),
             RestrictionKind::Permission => ("a permission", "permissions writable read_only", "enforces it"),
-            RestrictionKind::Status => ("a status", "status disabled deleted", "closes accounts by it"),
+            RestrictionKind::Status => {
+                let (fields, effect) = status_names::offer(&self.name);
+                ("a status", fields, effect)
+            }
         };
         let column = quoted(&self.name);
-        let options = Vec::from_iter(fields.split_whitespace().map(|field| format!("`--field {field}={column}`")));
+        let options = Vec::from_iter(fields.split_whitespace().map(|field| field_options(mapping, field, &self.name)));
         let mapped =
             if options.is_empty() { String::new() } else { format!("{} {effect}, and ", options.join(" or ")) };
         // `--without` would also drop a field of this name, which another column fills.
@@ -162,6 +166,15 @@ impl UnusedColumn {
             self.name, self.example
         ))
     }
+}
+
+/// Returns the options that map a column to a field. They repeat the columns that a repeatable field has already,
+/// because a lone `--field` would replace those.
+fn field_options(mapping: &Mapping, field: &str, column: &str) -> String {
+    let rule = mapping.fields.get(field).filter(|_| REPEATABLE_FIELDS.contains(&field));
+    let columns = rule.iter().flat_map(|rule| rule.columns()).map(String::as_str).chain([column]);
+    let options = Vec::from_iter(columns.map(|column| format!("--field {field}={}", quoted(column))));
+    format!("`{}`", options.join(" "))
 }
 
 /// Returns whether a column's name has one of the fragments in `parts`. A fragment of up to three bytes must match a

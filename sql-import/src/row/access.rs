@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use super::{BoundField, Mapper};
+use super::{BoundField, Mapper, NOBODY};
 use crate::fields::CellType;
 use crate::mapping::Mapping;
 use crate::value::{self, date, password};
@@ -46,6 +46,7 @@ impl BoundField {
             CellType::Enabled => !value::is_enabled(text, &self.rule.yes)?,
             CellType::Disabled => !text.is_empty() && value::is_yes(text, &self.rule.yes)?,
             CellType::Shell => !value::is_login_shell(text, &self.rule.yes),
+            CellType::Addresses => self.field.name == "allowed_ip" && text == NOBODY,
             _ => false,
         })
     }

@@ -17,6 +17,7 @@ pub(super) struct UserBuilder<'a> {
     record: Value,
     keys: Vec<String>,
     salt: Salt,
+    start_folder: Option<String>,
     pub is_deleted: bool,
     pub user: User,
 }
@@ -30,6 +31,7 @@ impl<'a> UserBuilder<'a> {
             record,
             keys: Vec::new(),
             salt: Salt::default(),
+            start_folder: None,
             is_deleted: false,
             user: User::default(),
         }
@@ -48,7 +50,7 @@ impl<'a> UserBuilder<'a> {
             CellType::Salt => self.salt = Salt::read(cell, unit, self.mapping.salt_order)?,
             CellType::Password => self.password(cell)?,
             CellType::Keys => self.keys = keys::split_cell(text()?)?,
-            CellType::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
+            CellType::Home => self.home(text()?)?,
             CellType::Shell if bound.disables(text()?)? => {
                 self.user.notes.push(format!("disabled: its shell is {}", text()?));
                 self.disable_if(true);
@@ -64,12 +66,26 @@ impl<'a> UserBuilder<'a> {
             CellType::ReadOnly => self.read_only_if(!text()?.is_empty() && value::is_yes(text()?, &rule.yes)?),
             CellType::Filesystem => self.set(field, store::read(text()?, self.mapping)?),
             CellType::Filters => self.filters(field, text()?)?,
+            CellType::Addresses if bound.disables(text()?)? => self.disable_if(true),
             CellType::Addresses => self.addresses(field, value::words(text()?)?),
             CellType::Text => self.set(field, text()?),
             CellType::Groups => self.set(field, sftpgo::memberships(text()?)?),
             CellType::Mounts => self.set(field, sftpgo::mounts(text()?, self.mapping)?),
             CellType::Created => self.created_at(text()?),
             CellType::Directory => self.record["filters"][field.name] = text()?.into(),
+        }
+        Ok(())
+    }
+
+    fn home(&mut self, text: &str) -> Result<()> {
+        self.user.home = home::read(text, &self.name, &self.mapping.homes)?;
+        if self.mapping.excludes("filters.start_directory") {
+            return Ok(());
+        }
+
+        match home::start_folder(text, &self.name) {
+            Ok(folder) => self.start_folder = folder,
+            Err(why) => self.user.notes.push(format!("start folder left behind: {why}")),
         }
         Ok(())
     }
@@ -143,7 +159,7 @@ impl<'a> UserBuilder<'a> {
     }
 
     pub fn finish(self) -> Result<User> {
-        let UserBuilder { mapping, name, mut record, mut keys, mut user, .. } = self;
+        let UserBuilder { mapping, name, mut record, mut keys, mut user, start_folder, .. } = self;
         if let Some(template) = &mapping.keys {
             keys.extend(keys::read_path(template.replace("%username%", &name).as_ref())?);
         }
@@ -159,6 +175,11 @@ impl<'a> UserBuilder<'a> {
         user.needs = Key::all_in(&record);
         if let Some(home) = &user.home {
             record["home_dir"] = home.as_str().into();
+        }
+        if let Some(folder) = start_folder
+            && record["filters"]["start_directory"].as_str().is_none_or(str::is_empty)
+        {
+            record["filters"]["start_directory"] = folder.into();
         }
         record["username"] = name.into();
         let json = record.to_string();

@@ -78,12 +78,15 @@ impl ValueCounter {
         }
     }
 
-    /// Returns `None` if the column is empty in all rows.
+    /// Returns `None` if the column is empty in all rows, or gives all of them one shell.
     pub fn finish(mut self) -> Option<ColumnValues> {
         if self.has_given_up || !may_show(&self.column) {
             self.column.values.clear();
         }
-        (self.column.filled > 0).then_some(self.column)
+
+        let ColumnValues { name, filled, empty, values } = &self.column;
+        let is_one_shell = name.eq_ignore_ascii_case("shell") && values.len() == 1 && *empty == 0;
+        (*filled > 0 && !is_one_shell).then_some(self.column)
     }
 }
 

@@ -5,6 +5,9 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
+/// A start folder of this length has no name that is too long for a file system.
+const MAX_START_BYTES: usize = 256;
+
 /// Converts a home path on the old server to its path on the nodes. `moved` maps old path prefixes to new ones, and the
 /// longest matching prefix wins. Its entry for `.` gives the base folder of relative paths.
 pub(crate) fn read(text: &str, username: &str, moved: &BTreeMap<String, String>) -> Result<Option<String>> {
@@ -23,6 +26,22 @@ pub(crate) fn read(text: &str, username: &str, moved: &BTreeMap<String, String>)
     ensure!(home.as_os_str().len() <= 4096, "it is longer than 4096 bytes");
     Ok(Some(home.to_string_lossy().into_owned()))
 }
+
+/// Returns the folder after `/./`, in which Pure-FTPd and vsftpd begin a session.
+pub(crate) fn start_folder(text: &str, username: &str) -> Result<Option<String>> {
+    let Some((_, rest)) = text.split_once("/./") else { return Ok(None) };
+    let names = Vec::from_iter(rest.split('/').filter(|name| !matches!(*name, "" | ".")));
+    if names.is_empty() {
+        return Ok(None);
+    }
+
+    let folder = format!("/{}", names.join("/")).replace("%username%", username);
+    ensure!(!names.contains(&".."), "it contains ..");
+    ensure!(!folder.contains(char::is_control), "it contains a control character");
+    ensure!(folder.len() <= MAX_START_BYTES, "it is longer than {MAX_START_BYTES} bytes");
+    Ok(Some(folder))
+}
+
 pub(crate) fn has_placeholder(path: &str) -> bool {
     path.contains("%username%") || path.contains("%role%")
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flotilla_auth::password::{MAX_PASSWORD_BYTES, check_hash};
-use flotilla_auth::stored::{self, PasswordForm};
+use flotilla_auth::stored::{self, HashKind, PasswordForm};
 use flotilla_auth::{HashError, foreign};
 
 use super::salt::{Salt, from_hex};
@@ -26,6 +26,7 @@ const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
 const CLEAR_SCHEMES: [&str; 4] = ["noop", "PLAIN", "CLEAR", "CLEARTEXT"];
 
 const ALL_CLEAR: &str = "--password-format all-clear if the source holds no hashes at all";
+const DES_HINT: &str = "--password-format des imports it, but only eight characters of the password count";
 
 /// Parses a cell of the password column. Returns `None` if the cell is empty or marks the password as locked. Such a
 /// user could not log in with a password on the old server.
@@ -36,10 +37,14 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat], salt: &Salt) -> Resu
     let bare = stored::trimmed(text);
     flotilla_auth::text::check_length(bare).map_err(anyhow::Error::msg)?;
 
+    let takes_des = formats.contains(&PasswordFormat::Des);
     let password = match stored::read(text) {
         _ if bare.is_empty() => return Ok(None),
         PasswordForm::Lock => return Ok(None),
+        PasswordForm::Known(HashKind::DesCrypt) if !takes_des => bail!("it is a DES hash: {DES_HINT}"),
         PasswordForm::Known(_) => hash(bare)?,
+        _ if takes_des && is_bare_des(bare) => hash(&format!("{{CRYPT}}{bare}"))?,
+        _ if takes_des && is_bare_des(bare.trim_start_matches(['!', '*'])) => return Ok(None),
         _ if stored::contains_hash(bare) => bail!("it has other text around a hash"),
         _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
         _ if let Some(password) = labelled_clear(text)? => {
@@ -48,6 +53,7 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat], salt: &Salt) -> Resu
         _ if stored::kind_by_prefix(bare).is_some() => hash(bare)?,
         PasswordForm::UnknownHash => bail!("a hash of a kind that is not known{}", scheme_hint(bare)),
         _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats, salt)) => digest?,
+        PasswordForm::Ambiguous if is_bare_des(bare) => bail!("it has the form of a DES hash: {DES_HINT}; {ALL_CLEAR}"),
         PasswordForm::Ambiguous => bail!("it has the form of {}, which is not verified; {ALL_CLEAR}", old_kind(bare)),
         PasswordForm::Clear if formats.contains(&PasswordFormat::Clear) => clear(text)?,
         PasswordForm::Clear if stored::may_be_hash(bare) => bail!("it may be a hash of an unknown kind; {ALL_CLEAR}"),
@@ -60,6 +66,10 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat], salt: &Salt) -> Resu
 /// password that way.
 pub(crate) fn is_locked(text: &str) -> bool {
     !matches!(stored::read(text), PasswordForm::Known(_)) && stored::contains_hash(text)
+}
+
+fn is_bare_des(text: &str) -> bool {
+    text.len() == 13 && stored::read(text) == PasswordForm::Ambiguous
 }
 
 fn hash(text: &str) -> Result<Password> {
@@ -115,7 +125,6 @@ fn scheme_hint(hash: &str) -> String {
 
 fn old_kind(text: &str) -> &'static str {
     match text.len() {
-        13 => "DES crypt",
         20 => "extended DES crypt",
         16 => "MySQL's OLD_PASSWORD",
         84 => "a damaged hash of ASP.NET Identity",

@@ -93,6 +93,25 @@ fn no_text_that_may_be_a_hash_becomes_a_password_unless_all_are_said_to_be() {
 }
 
 #[test]
+fn a_des_hash_is_taken_only_on_request_and_never_as_the_password() {
+    let cells = "tIPfkZoSFpA/w|{crypt}tIPfkZoSFpA/w";
+    refused("password", "password_formats = ['clear']", cells, "--password-format des");
+
+    let des = "password_formats = ['all-clear', 'des']";
+    same("password", des, cells, "{CRYPT}tIPfkZoSFpA/w");
+    refused("password", des, "tIPfkZoSFpA/x", "damaged");
+    assert_eq!(read("password", des, "!tIPfkZoSFpA/w"), serde_json::json!({"username": "ann"}));
+}
+
+#[test]
+fn the_rest_of_a_home_is_its_start_folder_if_it_can_be_one() {
+    for (rest, start) in [("in", Some("/in")), ("a//./%username%/", Some("/a/ann")), ("", None), ("../in", None)] {
+        let user = read("home_dir", "", &format!("/ftp/ann/./{rest}"));
+        assert_eq!((user["home_dir"].as_str(), user["filters"]["start_directory"].as_str()), (Some("/ftp/ann"), start));
+    }
+}
+
+#[test]
 fn an_encoded_clear_password_is_decoded_or_refused() {
     let clear = "password_formats = ['clear']";
     for cell in ["{PLAIN}secret", "{PLAIN.B64}c2VjcmV0", "{clear.base64}c2VjcmV0", "{PLAIN.HEX}736563726574"] {

@@ -15,7 +15,7 @@ pub(super) struct Doubts(RefCell<Vec<String>>);
 impl Doubts {
     /// Fails if the operator declines. An import that follows its source never asks, because revocations would wait.
     pub fn raise(&self, layout: &Layout, follows: bool) -> anyhow::Result<()> {
-        let mut subjects = layout.password_doubts.clone();
+        let mut subjects = layout.doubts.clone();
         for column in &layout.unused_values {
             subjects.push(column.name.clone());
             subjects.extend(column.values.keys().cloned());
@@ -25,7 +25,7 @@ impl Doubts {
             return Ok(());
         }
 
-        let mut warnings = Vec::from_iter(layout.password_doubts.iter().map(|doubt| sanitize(doubt)));
+        let mut warnings = Vec::from_iter(layout.doubts.iter().map(|doubt| sanitize(doubt)));
         if !layout.unused_values.is_empty() {
             warnings.push(about_columns(&layout.unused_values));
         }

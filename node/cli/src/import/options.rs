@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use flotilla_sql_import::mapping::{
-    BlankKeys, DateOrder, GroupOrder, Mapping, PasswordFormat, REPEATABLE_FIELD, SaltOrder,
+    BlankKeys, DateOrder, GroupOrder, Mapping, PasswordFormat, REPEATABLE_FIELDS, SaltOrder,
 };
 use flotilla_sql_import::source::Preset;
 
@@ -217,11 +217,12 @@ impl MappingOptions {
         }
         for (at, (field, column)) in self.field.iter().enumerate() {
             let rule = mapping.fields.entry(field.clone()).or_default();
-            if field == REPEATABLE_FIELD && self.field[..at].iter().any(|(earlier, _)| earlier == field) {
-                rule.more_columns.push(column.clone());
-            } else {
+            let is_repeated = self.field[..at].iter().any(|(earlier, _)| earlier == field);
+            if !is_repeated || !REPEATABLE_FIELDS.contains(&field.as_str()) {
                 rule.column = Some(column.clone());
                 rule.more_columns.clear();
+            } else if !rule.columns().any(|named| named == column) {
+                rule.more_columns.push(column.clone());
             }
         }
         for (field, unit) in self.unit.iter().cloned() {

@@ -44,7 +44,10 @@ impl Preset {
                 total_data_transfer = {}
                 created_at = {}"#
             }
-            Preset::Proftpd => r#"unserved = ["transfer_limits", "shared_limits"]"#,
+            Preset::Proftpd => {
+                r#"harmless = ["id", "count", "login_count", "accessed", "last_login", "modified", "created"]
+                unserved = ["transfer_limits", "shared_limits"]"#
+            }
             Preset::PureFtpd => {
                 r#"harmless = ["ULRatio", "DLRatio"]
                 fields.quota_size.unit = "MiB""#
