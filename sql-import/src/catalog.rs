@@ -3,7 +3,7 @@
 mod convert;
 mod fit;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use anyhow::{Result, ensure};
@@ -44,6 +44,23 @@ impl Kind {
             Kind::Folder => "folders",
             Kind::Group => "groups",
             Kind::IpListEntry => "ip_lists",
+        }
+    }
+
+    /// Returns the fields that the import reads. Only Flotilla's roles have more than a name and a description.
+    pub(crate) fn read_fields(self) -> &'static [&'static str] {
+        match self {
+            Kind::Role => &[
+                "name",
+                "description",
+                "total_quota_size",
+                "total_sessions",
+                "total_transfer_size",
+                "may_grant_portal",
+            ],
+            Kind::Folder => &["name", "description", "mapped_path", "filesystem", "quota_size", "quota_files"],
+            Kind::Group => &["name", "description", "active", "user_settings", "virtual_folders"],
+            Kind::IpListEntry => &["ipornet", "type", "mode", "protocols", "description"],
         }
     }
 
@@ -107,6 +124,8 @@ impl Record {
 #[derive(Default)]
 pub struct Catalog {
     pub records: BTreeMap<Key, Record>,
+    /// The kinds for which the source has a section or a table, even an empty one.
+    pub(crate) listed: BTreeSet<Kind>,
     pub(crate) event_rules: Vec<Value>,
     pub(crate) event_actions: Vec<Value>,
     /// Whether the source is a dump that Flotilla wrote.
@@ -124,8 +143,15 @@ impl fmt::Debug for Catalog {
 }
 
 impl Catalog {
-    /// Adds a record in the format of SFTPGo's dumps.
-    pub(crate) fn add(&mut self, kind: Kind, given: Value, mapping: &Mapping) -> Result<()> {
+    /// Returns the kinds that were read, so that an absent record is a deleted one.
+    pub fn complete_kinds(&self, mapping: &Mapping) -> Vec<Kind> {
+        // Flotilla's dump has an empty section for a kind that was not asked for.
+        let is_told = |kind: &Kind| !self.is_own || self.records.keys().any(|key| key.kind == *kind);
+        self.listed.iter().copied().filter(|kind| is_told(kind) && !mapping.excludes(kind.field())).collect()
+    }
+
+    /// Adds a record in the format of SFTPGo's dumps. `refusal` is a fault that the reader has found in it.
+    pub(crate) fn add(&mut self, kind: Kind, given: Value, refusal: Option<String>, mapping: &Mapping) -> Result<()> {
         ensure!(self.records.len() < MAX_RECORDS, "more than {MAX_RECORDS} roles, folders, groups and list entries");
         if mapping.excludes(kind.field()) || given["deleted_at"].as_u64().is_some_and(|at| at > 0) {
             return Ok(());
@@ -141,7 +167,13 @@ impl Catalog {
             false => convert::record(kind, &given, mapping),
         };
         let refused = |error| Record { refusal: Some(format!("{error:#}")), ..Record::default() };
-        self.records.insert(key, Record { id: given["id"].as_u64(), ..record.unwrap_or_else(refused) });
+        let record = match (record.unwrap_or_else(refused), refusal) {
+            (record, None) => record,
+            // The mode still tells whether the source has the range on its safe list.
+            (record, refusal) if kind == Kind::IpListEntry => Record { refusal, ..record },
+            (_, refusal) => Record { refusal, ..Record::default() },
+        };
+        self.records.insert(key, Record { id: given["id"].as_u64(), ..record });
         Ok(())
     }
 }

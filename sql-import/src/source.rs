@@ -12,6 +12,8 @@ mod users_conf;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
+use flotilla_model::RecordKind;
+use serde_json::Value;
 
 pub use self::sql::Preset;
 use crate::columns;
@@ -24,9 +26,12 @@ pub enum Source {
     File(PathBuf, Format),
 }
 
+/// Returns why `loaddata` would refuse one of these fields in a record. The API's parsers lie above this crate.
+pub type FieldCheck = fn(RecordKind, Value) -> Result<(), String>;
+
 pub enum Format {
     Csv,
-    SftpgoDump,
+    SftpgoDump(FieldCheck),
     /// A `passwd` file. System accounts below `min_uid` are skipped.
     Passwd {
         shadow: Option<PathBuf>,
@@ -47,7 +52,7 @@ impl Source {
             Source::File(path, format) => {
                 let read = match format {
                     Format::Csv => csv::read(path, &mut intake),
-                    Format::SftpgoDump => dump::read(path, &mut intake),
+                    Format::SftpgoDump(check) => dump::read(path, *check, &mut intake),
                     Format::Passwd { shadow, min_uid } => passwd::read(path, shadow.as_deref(), *min_uid, &mut intake),
                     Format::UsersConf => users_conf::read(path, &mut intake),
                     Format::TahoeAccounts => tahoe::read(path, &mut intake),

@@ -133,6 +133,27 @@ impl RoleBody {
     fn ceilings(&self) -> [Option<u64>; 3] {
         [self.total_quota_size, self.total_sessions, self.total_transfer_size]
     }
+
+    fn into_spec(self) -> Result<RoleSpec, ApiError> {
+        let [quota_size, sessions, transfer_size] = self.ceilings().map(Option::unwrap_or_default);
+        Ok(RoleSpec {
+            description: self.description,
+            ceilings: Ceilings { quota_size, sessions, transfer_size },
+            may_grant_portal: portal_rights(MAY_GRANT_PORTAL, &self.may_grant_portal.unwrap_or_default())?,
+        })
+    }
+}
+
+/// Parses a role in the format of `POST /roles`. Its omitted fields get the stored values.
+pub(crate) fn role_of_json(state: &State, text: &str) -> Result<(Name, RoleSpec), ApiError> {
+    let (name, body) = named_body::<RoleSpec>(text)?;
+    let omitted = RoleSpec::omitted(&body);
+
+    let mut spec = body.into_spec()?;
+    if let Some(stored) = state.record::<RoleSpec>(&name) {
+        spec.fill_omitted(&stored.spec, &omitted);
+    }
+    Ok((name, spec))
 }
 
 fn role_fields(schema: &mut Schema) {
@@ -186,12 +207,7 @@ impl JsonRecord for RoleSpec {
     }
 
     async fn spec(_service: &Service, _name: &Name, body: RoleBody) -> Result<Self, ApiError> {
-        let [quota_size, sessions, transfer_size] = body.ceilings().map(Option::unwrap_or_default);
-        Ok(RoleSpec {
-            description: body.description,
-            ceilings: Ceilings { quota_size, sessions, transfer_size },
-            may_grant_portal: portal_rights(MAY_GRANT_PORTAL, &body.may_grant_portal.unwrap_or_default())?,
-        })
+        body.into_spec()
     }
 
     fn omitted(body: &RoleBody) -> OmittedFields {

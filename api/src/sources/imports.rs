@@ -1,6 +1,7 @@
 //! The server side of importing users from another server. The command line reads the users and sends them here. The
 //! node first reports how each user would change (the plan), and later proposes those changes to Raft (the run).
 
+mod fields;
 mod folders;
 pub(crate) mod input;
 mod plan;
@@ -20,6 +21,7 @@ use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::level::{ACCOUNTS, IMPORTS};
 use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
+pub use self::fields::check_fields;
 use self::plan::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 pub(crate) use self::run::{StepsOutcome, stale};
 use crate::access::Verb;

@@ -21,6 +21,7 @@ mod verdicts;
 use std::path::{Path, PathBuf};
 
 use clap::{Subcommand, ValueEnum};
+use flotilla_model::RecordKind;
 use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Plan, Verdict};
 use flotilla_sql_import::source::{Format, Source};
@@ -121,7 +122,7 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
         ImportCommand::List => return Ok(report::sources(&RetryingClient::connect(globals).await?.sources().await?)),
         ImportCommand::Sql(sql) => return from_sql(sql, globals).await,
         ImportCommand::Csv(from) => (from, Format::Csv),
-        ImportCommand::Sftpgo(from) => (from, Format::SftpgoDump),
+        ImportCommand::Sftpgo(from) => (from, Format::SftpgoDump(check_fields)),
         ImportCommand::Passwd { shadow, min_uid, from } => (from, Format::Passwd { shadow, min_uid }),
         ImportCommand::UsersConf(from) => (from, Format::UsersConf),
         ImportCommand::Keys(from) => (from, Format::KeyFolder),
@@ -170,6 +171,10 @@ async fn from_source(
     apply::check_refused(&plan, false)?;
     let next = format!("nothing is changed yet; next: flotilla import apply {}", job.path.display());
     apply::check_held(&plan, Output::done(next))
+}
+
+fn check_fields(kind: RecordKind, fields: serde_json::Value) -> Result<(), String> {
+    flotilla_api::sources::imports::check_fields(kind, fields).map_err(|error| error.message)
 }
 
 /// Derives a source name from a file name.

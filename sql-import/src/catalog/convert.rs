@@ -20,17 +20,16 @@ pub(super) fn key(kind: Kind, given: &Value) -> Key {
 
 pub(super) fn record(kind: Kind, given: &Value, mapping: &Mapping) -> Result<Record> {
     let (json, place) = match kind {
-        Kind::Role => (pick(given, &["name", "description"]), None),
+        Kind::Role | Kind::IpListEntry => (pick(given, kind.read_fields()), None),
         Kind::Folder => folder(given, mapping)?,
         Kind::Group => group(given, mapping)?,
-        Kind::IpListEntry => (pick(given, &["ipornet", "type", "mode", "protocols", "description"]), None),
     };
     ensure!(json.to_string().len() <= MAX_USER_BYTES, "it is longer than 256 KiB");
     Ok(Record { json, place, ..Record::default() })
 }
 
 fn folder(given: &Value, mapping: &Mapping) -> Result<(Value, Option<String>)> {
-    let mut json = pick(given, &["name", "description", "mapped_path", "filesystem", "quota_size", "quota_files"]);
+    let mut json = pick(given, Kind::Folder.read_fields());
     let place = locate(&mut json, "mapped_path", mapping)?;
     Ok((json, place))
 }

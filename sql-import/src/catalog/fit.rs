@@ -42,6 +42,12 @@ impl Catalog {
                 group.json["user_settings"]["filters"]["retention"] = json!([]);
             }
         }
+        // A role keeps these rights if the source does not mention them. Flotilla's dump omits an empty list.
+        for role in self.usable(Kind::Role) {
+            if is_own && role.json["may_grant_portal"].is_null() {
+                role.json["may_grant_portal"] = json!([]);
+            }
+        }
         installation
     }
 

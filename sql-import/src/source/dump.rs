@@ -1,6 +1,7 @@
 //! Streams SFTPGo's JSON dump, holding only one user in memory at a time.
 
 mod section;
+mod unread;
 
 use std::cell::Cell;
 use std::fmt;
@@ -13,7 +14,7 @@ use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, Error, IgnoredA
 use serde_json::{Map, Value};
 
 use self::section::Section;
-use super::{Preset, file};
+use super::{FieldCheck, Preset, file};
 use crate::catalog::{Catalog, Kind};
 use crate::fields::FIELDS;
 use crate::intake::Intake;
@@ -37,7 +38,7 @@ const MAX_USER_BYTES: usize = 16 << 20;
 /// The most sections that a plan names as not imported.
 const MAX_NOTES: usize = 100;
 
-pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
+pub(super) fn read(path: &Path, check: FieldCheck, intake: &mut Intake<'_>) -> Result<()> {
     let mut known = Preset::Sftpgo.mapping();
     // When SFTPGo loads a dump, it treats a value that is not a hash as a clear-text password.
     known.password_formats.push(crate::mapping::PasswordFormat::Clear);
@@ -48,7 +49,8 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let remaining = Rc::new(Cell::new(usize::MAX));
     let file = BoundedReader { inner: file::open(path, &intake.layout.mapping)?, remaining: remaining.clone() };
     let mut json = serde_json::Deserializer::from_reader(BufReader::new(file));
-    let mut dump = Dump { intake, columns, has_users: false, remaining, section: None, catalog: Catalog::default() };
+    let mut dump =
+        Dump { intake, check, columns, has_users: false, remaining, section: None, catalog: Catalog::default() };
     dump.deserialize(&mut json)?;
     ensure!(dump.has_users, "it has no list \"users\": is it a dump of SFTPGo?");
     dump.intake.layout.catalog = Some(dump.catalog);
@@ -78,6 +80,7 @@ impl<R: Read> Read for BoundedReader<R> {
 struct Dump<'a, 'b> {
     remaining: Rc<Cell<usize>>,
     intake: &'a mut Intake<'b>,
+    check: FieldCheck,
     columns: Vec<String>,
     has_users: bool,
     /// The kind of the records that are being read, or `None` for users.
@@ -102,13 +105,20 @@ impl Dump<'_, '_> {
     }
 
     fn take(&mut self, number: u64, mut record: Map<String, Value>) -> Result<()> {
+        let mapping = &self.intake.layout.mapping;
         if let Some(kind) = self.section {
-            return self.catalog.add(kind, record.into(), &self.intake.layout.mapping);
+            let refusal = unread::of_record(kind, &record, mapping, self.check);
+            return self.catalog.add(kind, record.into(), refusal, mapping);
         }
+        let refusal = unread::of_user(&self.columns, &record, mapping, self.check);
+
         // The first versions had no status.
         record.entry("status").or_insert(1.into());
         let cells = self.columns.iter().map(|column| record.get(column).map(cell).unwrap_or_default());
-        self.intake.row(number, &Vec::from_iter(cells))
+        match refusal {
+            Some(why) => self.intake.partly_read_row(number, &Vec::from_iter(cells), why),
+            None => self.intake.row(number, &Vec::from_iter(cells)),
+        }
     }
 }
 
@@ -175,6 +185,8 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut records: A) -> Result<(), A::Error> {
         self.has_users |= self.section.is_none();
+        // SFTPGo writes `null` for a section that was not asked for.
+        self.catalog.listed.extend(self.section);
         let mut number = 0;
         self.remaining.set(MAX_USER_BYTES);
         while let Some(record) = records.next_element()? {

@@ -69,7 +69,7 @@ fn a_file_that_cannot_be_read_whole_names_the_cause_and_gives_no_user() {
         rows("login\nann", Format::Csv, "keys = '/not/mounted/%username%'").unwrap_err().contains("missing or empty")
     );
     for dump in ["{}", r#"{"users": [{"username": "ann"}"#, r#"{"users": []} {}"#] {
-        assert!(rows(dump, Format::SftpgoDump, "").is_err(), "{dump}");
+        assert!(rows(dump, Format::SftpgoDump(|_, _| Ok(())), "").is_err(), "{dump}");
     }
 }
 
@@ -137,7 +137,7 @@ fn a_dump_keeps_what_denies_and_refuses_files_that_lie_elsewhere() {
         {"username": "zoë", "password": HASH, "permissions": {"/": ["list"]}, "filters": {"denied_login_methods": ["password"]}},
         "2 bob: filesystem: the files are in Azure Blob Storage, which is not served",
     ]);
-    gives(dump, || Format::SftpgoDump, expected);
+    gives(dump, || Format::SftpgoDump(|_, _| Ok(())), expected);
 }
 
 #[test]

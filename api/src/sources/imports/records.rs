@@ -1,11 +1,10 @@
 //! Plans and stores the roles, folders, groups and address list entries of an import.
 
-use flotilla_auth::name;
 use flotilla_model::command::{AdvanceRun, GroupChange, RunStep};
 use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS};
 use flotilla_model::{
     BanSpec, Cidr, Command, CommandOutput, FolderSpec, GroupSpec, ImportState, ImportedRecord, LogIndex, Name, NodeId,
-    Phase, RecordKey, Refusal, RoleSpec, Rule, State, WallTime,
+    Phase, RecordKey, Refusal, Rule, State, WallTime,
 };
 use flotilla_model::{PlannedRound, codec};
 use flotilla_proto::admin::v1::ImportRecord;
@@ -14,6 +13,7 @@ use serde_json::Value;
 use super::{Importer, StepsOutcome, Verdict};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
+use crate::json::shape::role_of_json;
 use crate::service::Caller;
 use crate::service::records::group_members;
 use crate::service::records::preview::{flaws_of_folder, flaws_of_group};
@@ -25,10 +25,9 @@ impl Importer<'_> {
         let text = |field: &str| json[field].as_str().unwrap_or_default().to_owned();
         Ok(match given.kind.as_str() {
             "role" => {
-                let name = name::record_name(&text("name"))?;
-                // A source has only a description, so what else an admin has set stays.
-                let stored = state.record::<RoleSpec>(&name).map(|role| role.spec.clone()).unwrap_or_default();
-                ImportedRecord::Role(name, RoleSpec { description: text("description"), ..stored })
+                // SFTPGo's roles have only a description, so what else an admin has set stays.
+                let (name, spec) = role_of_json(state, &json.to_string())?;
+                ImportedRecord::Role(name, spec)
             }
             "folder" => {
                 let (name, input) = crate::folder_of_json(&json.to_string())?;
@@ -60,7 +59,8 @@ impl Importer<'_> {
         match self.imported_record(state, given) {
             Ok(ImportedRecord::Folder(_, spec)) => flaws_of_folder(&spec),
             Ok(ImportedRecord::Group(_, spec)) => flaws_of_group(&spec, self.service.storage_folders()),
-            Ok(ImportedRecord::Role(..) | ImportedRecord::ListEntry(..)) | Err(_) => Vec::new(),
+            Ok(role @ ImportedRecord::Role(..)) => untaken_fields(state, &role),
+            Ok(ImportedRecord::ListEntry(..)) | Err(_) => Vec::new(),
         }
     }
 
@@ -127,7 +127,7 @@ impl Importer<'_> {
         let wins = given.overwrite && !matches!(standing, ImportState::OfSource(_));
         let verdict = match (trial.record_difference(&record), standing.conflict(&given.kind).filter(|_| !wins)) {
             (Some(difference), _) if difference.fields.is_empty() => return Ok(Verdict::Unchanged),
-            // A role is only a name, so an existing one serves as it is.
+            // An existing role serves as it is. `untaken_fields` names what it lacks.
             (Some(_), Some(_)) if matches!(record, ImportedRecord::Role(..)) => return Ok(Verdict::Unchanged),
             (_, Some(why)) => return Ok(Verdict::Conflict(why)),
             (Some(difference), None) => Verdict::Change { difference, revision },
@@ -220,6 +220,17 @@ pub(super) async fn group_verdict(
     }
     round.trial.assume_record(&record, WallTime(wall_ms()))?;
     Ok(Verdict::Change { difference, revision })
+}
+
+/// Returns a note if a role still differs from its record after the plan, in more than its description.
+fn untaken_fields(trial: &State, role: &ImportedRecord) -> Vec<String> {
+    let mut fields = trial.record_difference(role).unwrap_or_default().fields;
+    fields.retain(|field| field != "description");
+    if fields.is_empty() {
+        return Vec::new();
+    }
+
+    vec![format!("keeps what was set here, unless you pass `--overwrite role:NAME`: {}", fields.join(", "))]
 }
 
 async fn try_on_members(state: &State, record: &ImportedRecord, revision: LogIndex) -> Result<(), ApiError> {

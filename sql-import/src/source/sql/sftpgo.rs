@@ -85,9 +85,12 @@ impl Tables {
                 let id = row["id"].as_i64().context("id is no number")?;
                 names.insert((kind, id), row["name"].clone());
                 row["virtual_folders"] = json!(group_mounts.remove(&id).map(|list| format!("[{list}]")));
-                catalog.add(kind, row, &layout.mapping)
+                catalog.add(kind, row, None, &layout.mapping)
             };
             self.each(database, kind.table(), add).await?;
+            if self.0.contains_key(kind.table()) {
+                catalog.listed.insert(kind);
+            }
         }
         self.read_event_rules(database, &mut catalog).await?;
         layout.catalog = Some(catalog);
