@@ -75,7 +75,7 @@ async fn scp_stores_the_same_files_as_openssh_for_each_form_and_client() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_classic_ways_can_be_chosen() {
     let classic = "log.compat = 'sftpgo-0.9'\n[sftp]\nupload_mode = 0\nsetstat_mode = 1\numask = '007'\n\
-                   create_missing_folders = true\ncommands = ['pwd']";
+                   create_missing_folders = true\nrename_replaces = true\ncommands = ['pwd']";
     let lab = Lab::plan(2).configure(1, classic).configure(2, "sftp.upload_mode = 1").start().await.unwrap();
     play(&lab, "classic", "").await;
 

@@ -119,6 +119,8 @@ pub struct Config {
     pub links_come_first: bool,
     /// Whether the client is known to take larger NAME replies than the specification asks for.
     pub large_listings: bool,
+    /// Whether RENAME is served as posix-rename, which replaces a file. The SFTP specification forbids that.
+    pub rename_replaces: bool,
 }
 
 impl Default for Config {
@@ -136,6 +138,7 @@ impl Default for Config {
             finish_limit: Duration::from_secs(10),
             links_come_first: false,
             large_listings: false,
+            rename_replaces: false,
         }
     }
 }

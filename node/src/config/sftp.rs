@@ -66,6 +66,8 @@ pub struct SftpSection {
     pub setstat_mode: u8,
     /// Creates an upload's missing parent folders, if the user may create folders.
     pub create_missing_folders: bool,
+    /// Lets SFTP's plain RENAME replace a file, as SFTPGo's does, if the user may overwrite files.
+    pub rename_replaces: bool,
     /// The umask for new files and folders, as three or four octal digits.
     pub umask: Option<String>,
     /// The commands that clients may run over SSH.
@@ -122,6 +124,7 @@ impl Default for SftpSection {
             durability: core.durability,
             setstat_mode: 0,
             create_missing_folders: core.create_missing_folders,
+            rename_replaces: false,
             umask: None,
             commands: limits.commands,
             file_events: core.file_events,

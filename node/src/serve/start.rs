@@ -158,6 +158,6 @@ fn ssh_config(config: &Config, host_keys: flotilla_ssh::HostKeys) -> Result<flot
         identification: config.sftp.identification.clone(),
         login_banner: config.sftp.login_banner.lines().flat_map(|line| [line, "\r\n"]).collect(),
         limits: config.sftp.limits()?,
-        engine: flotilla_sftp::Config::default(),
+        engine: flotilla_sftp::Config { rename_replaces: config.sftp.rename_replaces, ..Default::default() },
     })
 }

@@ -20,3 +20,15 @@ fails sftp n2 'reput f dropped'
 sftp n1 'reput f visible'
 cmp f "$D/visible"
 soon counts 18000000 2
+
+# `rename -l` sends the plain RENAME. It replaces a file only on node 1, and only with `overwrite`.
+echo new >new
+sftp n1 'put new a/new' 'put new other'
+fails sftp n2 'rename -l a/new visible'
+sftp n1 'rename -l a/new visible'
+cmp new "$D/visible"
+soon counts 9000008 3
+flotilla user update demo --permission /=list,upload,rename
+fails sftp n1 'rename -l other a/b/f'
+sftp n1 'rename -l other free'
+cmp f "$D/a/b/f"

@@ -96,6 +96,9 @@ impl Engine {
                 self.on_path(id, PathWork::RemoveDir { path: path.into() }, inline).await
             }
             Request::RealPath { id, path } => self.on_path(id, PathWork::RealPath { path: path.into() }, inline).await,
+            Request::Rename { id, from, to } if self.shared.config.rename_replaces => {
+                self.on_path(id, PathWork::PosixRename { from: from.into(), to: to.into() }, inline).await
+            }
             Request::Rename { id, from, to } => {
                 self.on_path(id, PathWork::Rename { from: from.into(), to: to.into() }, inline).await
             }
