@@ -44,8 +44,8 @@ pub struct InitArgs {
     /// New file (mode 0600) for the first admin token. Default: `admin.token` in the data folder.
     #[arg(long)]
     token_out: Option<PathBuf>,
-    /// Translates another server's configuration: sftpgo.json, sftpgo.conf, sftpcloudfs.conf or tahoe.cfg. The other
-    /// options override it.
+    /// Translates another server's configuration: sftpgo.json, sftpgo.conf, sftpcloudfs.conf or tahoe.cfg. SFTPGo's
+    /// env.d and sftpgo.env are read with it. The other options override it.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     /// Goes on without these settings of that file, although they may restrict access.
@@ -75,7 +75,8 @@ impl InitArgs {
         let config = &self.machine.config;
         ensure!(!config.exists(), "{} exists, and --from only writes a new file", config.display());
 
-        let translation = translate(source, &self.url_file()).with_context(|| source.display().to_string())?;
+        let translation =
+            translate(source, &self.url_file(), &self.accept_loss).with_context(|| source.display().to_string())?;
         translation.check_losses(&self.accept_loss)?;
         Ok(Some(translation))
     }

@@ -34,7 +34,8 @@ pub struct Translation {
 }
 
 /// Reads `source`, and tells its product by its content. The commands expect the database's URL in `url_file`.
-pub fn translate(source: &Path, url_file: &Path) -> Result<Translation> {
+/// `accepted` names the losses that the operator accepts.
+pub fn translate(source: &Path, url_file: &Path, accepted: &[String]) -> Result<Translation> {
     const KNOWN: &str = "it is not sftpgo.json, sftpgo.conf, sftpcloudfs.conf, or a tahoe.cfg with [sftpd] or [ftpd]";
 
     let text = flotilla_auth::text::read_small(source)?;
@@ -44,9 +45,18 @@ pub fn translate(source: &Path, url_file: &Path) -> Result<Translation> {
     if text.trim_start().starts_with('{') {
         let settings = Settings::of_json(&text, folder)?;
         if ["common", "sftpd", "ftpd", "data_provider", "httpd"].iter().any(|name| settings.has_section(name)) {
-            return sftpgo::translate(settings, url_file);
+            return sftpgo::translate(settings, &source, url_file, accepted);
         }
         bail!(KNOWN);
+    }
+    if source.extension().is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml")) {
+        // The copy lies beside the original, where relative paths start. SFTPGo itself would read a `sftpgo.json`.
+        let path = source.to_string_lossy();
+        let file = shlex::try_quote(&path)?;
+        bail!(
+            "YAML is not read. Convert it, and give the new file to --from:\n  (umask 077; python3 -c \
+             'import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)' <{file} >{file}.json)"
+        );
     }
 
     let settings = Settings::of_ini(&text, folder).context(KNOWN)?;
@@ -64,7 +74,7 @@ impl Translation {
     pub fn check_losses(&self, accepted: &[String]) -> Result<()> {
         let mut lines = String::new();
         for (key, remark) in &self.restrictions {
-            if !accepted.iter().any(|name| name.trim().eq_ignore_ascii_case(key)) {
+            if !is_accepted(accepted, key) {
                 lines += &format!("\n  {key}: {remark}");
             }
         }
@@ -134,6 +144,10 @@ impl Translation {
         // It comes first, because an import that follows its source does not return.
         self.commands.insert(0, command);
     }
+}
+
+fn is_accepted(accepted: &[String], key: &str) -> bool {
+    accepted.iter().any(|name| name.trim().eq_ignore_ascii_case(key))
 }
 
 fn words(command: &str) -> Vec<String> {

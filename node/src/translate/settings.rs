@@ -90,6 +90,12 @@ impl Settings {
         Ok(())
     }
 
+    /// Adds or replaces a setting. The key is in lower case.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<()> {
+        self.values.remove(key);
+        self.insert(key, value)
+    }
+
     /// Returns one section's settings, without its name in their keys. Other sections keep their names.
     pub fn into_section(self, section: &str) -> Settings {
         let prefix = format!("{section}.");
@@ -102,6 +108,10 @@ impl Settings {
 
     pub fn has(&self, key: &str) -> bool {
         self.values.contains_key(key)
+    }
+
+    pub fn is_number_or_flag(&self, key: &str) -> bool {
+        self.values.get(key).is_some_and(|value| value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok())
     }
 
     pub fn has_section(&self, section: &str) -> bool {

@@ -1,14 +1,15 @@
 //! Translates SFTPGo's `sftpgo.json`, and the `sftpgo.conf` of its first versions.
 
 mod database;
+mod env_file;
 mod listeners;
 mod rest;
 mod users;
+mod variables;
 
 use std::path::Path;
 
 use anyhow::Result;
-use flotilla_auth::text;
 use flotilla_ssh::{AlgorithmList, Program};
 
 use super::Translation;
@@ -17,16 +18,19 @@ use crate::config::KNOWN_ACTIONS;
 
 const DEFAULT_IDLE_MINUTES: u32 = 15;
 
-pub fn translate(mut settings: Settings, url_file: &Path) -> Result<Translation> {
+pub fn translate(mut settings: Settings, source: &Path, url_file: &Path, accepted: &[String]) -> Result<Translation> {
     let mut out = Translation::default();
+    let origins = variables::apply(&mut settings, source, accepted, &mut out)?;
+
     actions(&mut settings, &mut out);
     listeners::translate(&mut settings, &mut out)?;
     transfers(&mut settings, &mut out)?;
     ssh(&mut settings, &mut out)?;
     users::translate(&mut settings, url_file, &mut out)?;
     host_keys(&mut settings, &mut out);
-    variables(&settings.folder, &mut out);
     rest::name(settings, &mut out);
+
+    origins.add_to_remarks(&mut out);
     Ok(out)
 }
 
@@ -49,6 +53,8 @@ fn transfers(settings: &mut Settings, out: &mut Translation) -> Result<()> {
     if let Some(umask) = settings.text(&common(settings, "umask")) {
         out.file.set("sftp.umask", umask.trim());
     }
+    // SFTPGo has no setting for this, and its partners' scripts rely on it.
+    out.file.set("sftp.rename_replaces", true);
     if settings.number::<u32>("common.rename_mode")? == Some(1) {
         out.file.set("stores.rename_folders", true);
     }
@@ -139,26 +145,5 @@ fn host_keys(settings: &mut Settings, out: &mut Translation) {
         out.note("sftpd.host_keys", "no key lies beside the file. Bring the keys with `flotilla host-key import`");
     } else {
         out.import_host_keys(names.iter().map(|name| settings.absolute(name)).collect());
-    }
-}
-
-/// Names the files whose variables override the configuration.
-fn variables(folder: &Path, out: &mut Translation) {
-    const REMARK: &str = "its variables override the file, and are not read. Write their values into the file";
-
-    let may_set = |file: &Path| match text::read_small(file) {
-        Ok(saved) => text::lines(&saved).any(|line| line.contains("SFTPGO_") && !line.trim_start().starts_with('#')),
-        Err(_) => file.exists(),
-    };
-    if may_set(&folder.join("sftpgo.env")) {
-        out.restriction("sftpgo.env", REMARK);
-    }
-
-    let has_variables = match std::fs::read_dir(folder.join("env.d")) {
-        Ok(entries) => entries.flatten().any(|entry| may_set(&entry.path())),
-        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
-    };
-    if has_variables {
-        out.restriction("env.d", REMARK);
     }
 }

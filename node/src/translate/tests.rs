@@ -12,10 +12,19 @@ const TAHOE: &str = "[node]\nnickname = x\nweb.port = tcp:3456:interface=127.0.0
     port = tcp:8022:interface=127.0.0.1\nhost_pubkey_file = /k.pub\nhost_privkey_file = /k\naccounts.file = /accounts\n";
 
 fn attempt(saved: impl AsRef<[u8]>) -> Result<Translation> {
+    attempt_beside(saved, &[], &[])
+}
+
+/// Translates a file whose folder also holds `files`.
+fn attempt_beside(saved: impl AsRef<[u8]>, files: &[(&str, &str)], accepted: &[String]) -> Result<Translation> {
     let folder = tempfile::tempdir().unwrap();
     let source = folder.path().join("old");
     std::fs::write(&source, saved).unwrap();
-    let translation = translate(&source, Path::new("/old.url"))?;
+    std::fs::create_dir(folder.path().join("env.d")).unwrap();
+    for (name, content) in files {
+        std::fs::write(folder.path().join(name), content).unwrap();
+    }
+    let translation = translate(&source, Path::new("/old.url"), accepted)?;
 
     let mut whole = translation.file.clone();
     whole.set("node.data", "/data");
@@ -47,7 +56,8 @@ fn the_first_format_of_sftpgo_is_translated() {
         "httpd": {"bind_port": 9090, "bind_address": "192.0.2.1"},
     }));
 
-    let sftp = json!({"listen": [{"address": "0.0.0.0:22"}], "idle_timeout": 5, "umask": "0022"});
+    let sftp = json!({"listen": [{"address": "0.0.0.0:22"}], "idle_timeout": 5, "umask": "0022",
+        "rename_replaces": true});
     assert_eq!(settings(&out), json!({"sftp": sftp, "admin": {"listen": "127.0.0.1:9090"}}));
     let import = "import sql --preset sftpgo --url-file /old.url --table people --every 10s --apply";
     assert_eq!(commands(&out), ["host-key import --only --allow-rsa /id_rsa", import]);
@@ -68,7 +78,7 @@ fn restrictions_of_sftpgo_that_a_node_has_are_carried_over() {
 
     let expected = json!({
         "sftp": {"listen": [{"address": "[::1]:2022", "proxy_protocol": "required"}], "trusted_proxies": ["10.0.0.10"],
-            "commands": [], "upload_mode": 1},
+            "commands": [], "upload_mode": 1, "rename_replaces": true},
         "ftp": {"listen": [{"address": "0.0.0.0:21", "proxy_protocol": "required", "tls": "required"}],
             "passive_ports": "50000-50100", "tls": {"certificate_file": "/c", "key_file": "/k"}},
         "actions": {"execute_on": ["upload"], "execute_sync": ["upload"], "publish_first": true, "hook": "/hook"},
@@ -96,8 +106,74 @@ fn each_other_restriction_stops_it_until_that_one_is_accepted() {
     assert!(refusal(&[]).contains(&all.join(",")), "{}", refusal(&[]));
     assert!(refusal(&all[1..]).contains("common.allowlist_status: ") && !refusal(&all[1..]).contains("ciphers: "));
     assert!(out.check_losses(&all).is_ok());
-    assert!(commands(&out)[0].contains("--checked-by login-hook"));
+    assert!(commands(&out)[0].contains("--checked-by login-hook --source sftpgo "));
+    assert!(out.restrictions["data_provider.external_auth_hook"].contains(r#"after_import = "sftpgo""#));
     assert!(out.notes.contains_key("smtp.password") && !format!("{out:?}").contains("secret"));
+}
+
+#[test]
+fn variables_override_the_file_and_the_first_place_that_sets_one_counts() {
+    let file = json!({"common": {"idle_timeout": 1, "umask": "077"}, "sftpd": {"ciphers": ["aes128-ctr"]}});
+    let files = [
+        ("sftpgo.env", "SFTPGO_COMMON__IDLE_TIMEOUT=2\nSFTPGO_CONFIG_FILE=old\nSFTPGO_CONFIG_DIR=."),
+        ("env.d/b", "SFTPGO_COMMON__UMASK=007\nSFTPGO_SFTPD__CIPHERS=aes192-ctr,aes256-ctr"),
+        ("env.d/a", "\u{feff}SFTPGO_COMMON__IDLE_TIMEOUT=3\r\nSFTPGO_COMMON__UMASK=027\r\n"),
+        ("env.d/db", "SFTPGO_DATA_PROVIDER__NAME=/a.db\nSFTPGO_SFTPD__PASSWORD_AUTHENTICATION=1"),
+    ];
+
+    let out = attempt_beside(file.to_string(), &files, &[]).unwrap();
+
+    let sftp = json!({"listen": [{"address": "0.0.0.0:2022"}], "idle_timeout": 2, "umask": "027",
+        "ciphers": ["aes192-ctr", "aes256-ctr"], "rename_replaces": true});
+    assert_eq!(settings(&out), json!({"sftp": sftp}));
+    assert_eq!((out.database_url.as_deref(), out.restrictions), (Some("sqlite:/a.db"), BTreeMap::new()));
+}
+
+#[test]
+fn variables_change_and_add_listeners_as_in_sftpgo() {
+    for (bindings, variables, ports) in [
+        (json!(null), "1__PORT=23", vec![2022, 23]),
+        (json!([]), "1__PORT=23", vec![23]),
+        (json!([{"port": 22}]), "0__PORT=23", vec![23]),
+        (json!([{"port": 22}]), "0__PORT= 10__PORT=23", vec![22]),
+        (json!([{"port": 22}]), "2__ADDRESS= 7__PORT=23", vec![22, 2022, 23]),
+    ] {
+        let file = json!({"common": {"proxy_protocol": 2, "proxy_allowed": ["::1"]}, "sftpd": {"bindings": bindings}});
+        let lines = String::from_iter(variables.split(' ').map(|end| format!("SFTPGO_SFTPD__BINDINGS__{end}\n")));
+
+        let out = attempt_beside(file.to_string(), &[("env.d/a", &lines)], &[]).unwrap();
+
+        let listener = |port| json!({"address": format!("0.0.0.0:{port}"), "proxy_protocol": "required"});
+        assert_eq!(settings(&out)["sftp"]["listen"], Value::from_iter(ports.into_iter().map(listener)), "{variables}");
+    }
+}
+
+#[test]
+fn no_variable_is_dropped_in_silence() {
+    let lines = "SFTPGO_COMMON__ALLOWLIST_STATUS=1\nSFTPGO_PLUGINS__3__TYPE=auth\nSFTPGO_OF_TOMORROW=secret\n\
+        SFTPGO_CONFIG_FILE=other.json\nSFTPGO_LOG_LEVEL=info\nAWS_REGION=secret\nsftpgo_common__umask=077";
+    let files = [("env.d/a", lines), ("sftpgo.env", "export SFTPGO_SMTP__PASSWORD=secret")];
+    let attempt = |accepted| attempt_beside(r#"{"common": {"umask": "0022"}}"#, &files, accepted).unwrap();
+
+    let out = attempt(&[]);
+
+    let restrictions = words("SFTPGO_CONFIG_FILE common.allowlist_status of_tomorrow plugins.0.type sftpgo.env");
+    assert_eq!(Vec::from_iter(out.restrictions.keys().cloned()), restrictions);
+    assert!(out.restrictions["plugins.0.type"].ends_with("(set by SFTPGO_PLUGINS__3__TYPE)"));
+    assert!(["log_level", "AWS_REGION", "sftpgo_common__umask"].iter().all(|key| out.notes.contains_key(*key)));
+    assert!(!format!("{out:?}").contains("secret"));
+
+    let places = words("env.d sftpgo.env");
+    assert_eq!(Vec::from_iter(attempt(&places).restrictions.into_keys()), places);
+}
+
+#[test]
+fn yaml_gets_a_converting_command() {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+
+    let error = translate(file.path(), Path::new("/old.url"), &[]).unwrap_err().to_string();
+
+    assert!(error.ends_with(&format!("<{0} >{0}.json)", file.path().display())), "{error}");
 }
 
 #[test]

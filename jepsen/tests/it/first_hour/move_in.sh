@@ -3,8 +3,9 @@ unset FLOTILLA_ENDPOINT FLOTILLA_TOKEN
 mkdir -p 'old server/env.d'
 ssh-keygen -q -t ed25519 -N '' -f 'old server/id_ed25519'
 echo SFTPGO_COMMON__ALLOWLIST_STATUS=1 >'old server/env.d/more.env'
+echo "SFTPGO_SFTPD__BINDINGS__0__PORT=$SFTP" >'old server/sftpgo.env'
 cat >'old server/sftpgo.json' <<END
-{"sftpd": {"bindings": [{"address": "127.0.0.1", "port": $SFTP}], "banner": "Files_1", "max_auth_tries": 2},
+{"sftpd": {"bindings": [{"address": "127.0.0.1", "port": 22}], "banner": "Files_1", "max_auth_tries": 2},
  "httpd": {"bindings": [{"port": $ADMIN}]},
  "data_provider": {"driver": "memory", "name": "users.json", "users_base_dir": "$PWD/homes"}}
 END
@@ -14,10 +15,10 @@ cat >'old server/users.json' <<END
 END
 init() { flotilla init --from 'old server/sftpgo.json' --config new/f.toml --data "$PWD/new/data" --peer "127.0.0.1:$PEER" "$@"; }
 
-refused 'accept-loss .?env.d,sftpd.max_auth_tries' init
+refused 'accept-loss .?common.allowlist_status,sftpd.max_auth_tries' init
 [ ! -e new ]
 
-init --accept-loss env.d,sftpd.max_auth_tries 2>printed
+init --accept-loss common.allowlist_status,sftpd.max_auth_tries 2>printed
 says 'homes is not a folder' cat printed
 mkdir homes
 

@@ -43,7 +43,14 @@ fn lines(list: &str) -> impl Iterator<Item = &str> {
 fn is_default(key: &str, value: &str) -> bool {
     let listed = lines(DEFAULTS).filter_map(|line| line.strip_prefix(key)?.strip_prefix(" ="));
     let defaults = Vec::from_iter(listed.map(str::trim));
-    if defaults.is_empty() { ["", "0", "false"].contains(&value) } else { defaults.contains(&value) }
+    let defaults = if defaults.is_empty() { vec!["", "0", "false"] } else { defaults };
+
+    // A variable may spell a flag in any of Go's ways.
+    defaults.into_iter().any(|default| match default {
+        "true" => ["1", "t", "T", "true", "True", "TRUE"].contains(&value),
+        "false" => ["0", "f", "F", "false", "False", "FALSE"].contains(&value),
+        _ => default == value,
+    })
 }
 
 fn advice(key: &str) -> Option<&'static str> {

@@ -11,6 +11,9 @@ use crate::translate::{Translation, words};
 
 const LOGIN_HOOKS: [&str; 5] =
     ["external_auth_hook", "external_auth_program", "pre_login_hook", "pre_login_program", "before_login_program"];
+/// The names of the directory for a login hook, and of the import's source that the directory waits for.
+const DIRECTORY: &str = "login-hook";
+const SOURCE: &str = "sftpgo";
 
 pub fn translate(settings: &mut Settings, url_file: &Path, out: &mut Translation) -> Result<()> {
     match settings.path("data_provider.users_base_dir") {
@@ -24,7 +27,7 @@ pub fn translate(settings: &mut Settings, url_file: &Path, out: &mut Translation
     }
     // SFTPGo stores the last credential that a hook has accepted. It must not work here without that hook.
     if has_login_hook(settings, out) {
-        command.extend(words("--checked-by login-hook"));
+        command.extend(["--checked-by", DIRECTORY, "--source", SOURCE].map(str::to_owned));
     }
 
     if settings.flag("data_provider.manage_users")? == Some(false) {
@@ -74,8 +77,10 @@ fn has_login_hook(settings: &mut Settings, out: &mut Translation) -> bool {
     }
 
     for key in &keys {
-        let remark = "add a [[directory]] named login-hook before the import, and keep partners out until no row is \
-            refused. See docs/import.md";
+        let remark = format!(
+            "before the import, add a [[directory]] with name = {DIRECTORY:?} and after_import = {SOURCE:?}. \
+             See docs/import.md"
+        );
         out.restriction(key, remark);
     }
     !keys.is_empty()
