@@ -220,6 +220,7 @@ def test_the_check_shows_an_answer_that_apply_would_refuse(node, ldap, name):
     log_in(node, name).open("ledger", "w").close()
     node.cli("role", "add", name)
     node.cli("user", "update", name, "--role", name)
-    node.cli("user", "remove", name)
+    assert "returns at its next login" in node.cli("user", "remove", name, "--dry-run")
+    assert "returns at its next login" in node.rest("DELETE", f"users/{name}").headers["Flotilla-Warning"]
     assert attempt(node, name) == UNAVAILABLE
     assert "former home" in node.get(f"directories/names/{name}")[0]["reason"]

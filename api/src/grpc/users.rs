@@ -1,7 +1,7 @@
 //! The gRPC service `Users`, which creates, reads, updates and deletes users.
 
 use flotilla_auth::name;
-use flotilla_model::{Rule, Rules, State, User, UserPatch, UserSpec, Username};
+use flotilla_model::{Rule, Rules, State, User, UserSpec, Username};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::users_server::Users;
 use flotilla_proto::convert;
@@ -15,6 +15,7 @@ use crate::error::ApiError;
 use crate::service::records::dry_run::{AccessAnswer, AccessQuestion, Finding};
 use crate::service::records::filesystem::WithSecret;
 use crate::service::records::input::UserInput;
+use crate::service::records::nested_fields::MaskedUpdate;
 use crate::service::records::presets::Preset;
 use crate::service::records::preview::flaws_of_user;
 use crate::service::records::rule_input::folder_name;
@@ -116,9 +117,9 @@ impl Users for GrpcAdapter {
         let request = request.into_inner();
         let id = request_id(&request.request_id)?;
         let expected = request.expected_revision;
-        let (username, patch) = self.patch_of(request).await?;
-        let changed = self.service.update_user(&caller, id, username.clone(), expected, patch).await?;
-        Ok(self.user_changed(&caller, &username, &changed))
+        let update = self.update_of(request).await?;
+        let changed = self.service.update_user_by_mask(&caller, id, expected, &update).await?;
+        Ok(self.user_changed(&caller, &update.username, &changed))
     }
 
     async fn reset_password(
@@ -139,8 +140,9 @@ impl Users for GrpcAdapter {
         request: Request<v1::UpdateUserRequest>,
     ) -> Result<Response<v1::UpdatePreview>, Status> {
         let (caller, expected) = (caller(&request)?, request.get_ref().expected_revision);
-        let (username, patch) = self.patch_of(request.into_inner()).await?;
-        let preview = self.service.preview_update(&caller, username, expected, patch).await?;
+        let update = self.update_of(request.into_inner()).await?;
+        let (patch, _) = self.service.complete_patch(&caller, &update).await?;
+        let preview = self.service.preview_update(&caller, update.username, expected, patch).await?;
         Ok(answer(preview.log_index, preview.into()))
     }
 
@@ -204,12 +206,11 @@ impl GrpcAdapter {
         Ok((username, spec))
     }
 
-    async fn patch_of(&self, request: v1::UpdateUserRequest) -> Result<(Username, WithSecret<UserPatch>), ApiError> {
+    async fn update_of(&self, request: v1::UpdateUserRequest) -> Result<MaskedUpdate, ApiError> {
         let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
         let username = name::username(&user.username)?;
         let mask = request.update_mask.unwrap_or_default().paths;
-        let patch = self.service.patch(&username, &mask, input(user, request.password)?).await?;
-        Ok((username, patch))
+        self.service.masked_update(username, mask, input(user, request.password)?).await
     }
 
     fn user_message(&self, state: &State, user: &User) -> v1::User {

@@ -13,6 +13,7 @@ mod home_folders;
 pub mod input;
 pub(crate) mod login_methods;
 pub mod mounts;
+pub(crate) mod nested_fields;
 pub mod omitted;
 pub mod presets;
 pub mod preview;

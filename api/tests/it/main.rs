@@ -26,6 +26,7 @@ mod lists;
 mod loads;
 mod logged;
 mod logins;
+mod masks;
 mod membership;
 mod monitor;
 mod older_clients;

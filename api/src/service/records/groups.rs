@@ -10,6 +10,7 @@ use flotilla_model::{
 use serde_json::Value;
 
 use super::filesystem::{WithSecret, is_local};
+use super::nested_fields::{TRANSFER, copy_filter, copy_transfer};
 use super::omitted::OmittedFields;
 use super::record_input::GroupInput;
 use super::rule_input;
@@ -51,6 +52,10 @@ impl Service {
                 "user_settings" => spec.settings = settings(&state, input)?,
                 "active" => self.require_feature_level(ACCOUNTS, "a group with settings")?,
                 "filesystem" => filesystem = Some(&input.filesystem),
+                path if path.starts_with("user_settings.") => copy_setting(&state, &mut spec.settings, input, path)?,
+                path if path.starts_with(TRANSFER) => {
+                    copy_transfer(&mut spec.rules.transfer_quota, &input.rules.transfer_quota, path)?;
+                }
                 other => match rule_input::masked(&input.rules, other)? {
                     Rule::Mounts(mut mounts) => {
                         omitted.fill_mounts(&mut mounts, &spec.virtual_folders);
@@ -59,6 +64,11 @@ impl Service {
                     rule => spec.rules.extend([rule]),
                 },
             }
+        }
+        // The parts of a transfer quota depend on each other, so they are normalized together.
+        if mask.iter().any(|path| path.starts_with(TRANSFER)) {
+            let quota = rule_input::normalize(Rule::TransferQuota(spec.rules.transfer_quota))?;
+            spec.rules.set(quota);
         }
         if mask.iter().all(|field| field == "description") {
             return Ok(());
@@ -159,6 +169,26 @@ fn settings(state: &State, input: &GroupInput) -> Result<GroupSettings, ApiError
         expires_in: input.expires_in,
         filters: checks::filters(input.filters.clone(), state.feature_level())?,
     })
+}
+
+/// Validates and copies the one setting that a path below `user_settings` names.
+fn copy_setting(state: &State, settings: &mut GroupSettings, input: &GroupInput, path: &str) -> Result<(), ApiError> {
+    match path {
+        "user_settings.home_dir" => settings.home_dir.clone_from(&input.home_dir),
+        "user_settings.max_sessions" => settings.max_sessions = input.max_sessions,
+        "user_settings.quota_size" => settings.quota_size = input.quota_size,
+        "user_settings.quota_files" => settings.quota_files = input.quota_files,
+        "user_settings.permissions" => settings.permissions = permissions(input.permissions.clone())?,
+        "user_settings.upload_bandwidth" => settings.upload_bandwidth = input.upload_bandwidth,
+        "user_settings.download_bandwidth" => settings.download_bandwidth = input.download_bandwidth,
+        "user_settings.expires_in" => settings.expires_in = input.expires_in,
+        "user_settings.filters" => settings.filters = checks::filters(input.filters.clone(), state.feature_level())?,
+        _ => {
+            copy_filter(&mut settings.filters, &input.filters, path)?;
+            settings.filters = checks::filters(settings.filters.clone(), state.feature_level())?;
+        }
+    }
+    Ok(())
 }
 
 /// Parses a group's permissions. Unlike a user's, they need no entry for `/`.

@@ -56,7 +56,7 @@ pub(crate) fn portal_rights(field: &'static str, rights: &[String]) -> Result<Ve
     Ok(PORTAL_WORDS.into_iter().filter(is_given).map(String::from).collect())
 }
 
-fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
+pub(super) fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
     match &mut rule {
         Rule::Mounts(mounts) => {
             for mount in mounts {

@@ -258,7 +258,10 @@ impl Service {
         if let Some(before) = before {
             super::retention_changes::warn_of_user(state, before, state.user(username).map(|after| &**after));
         }
-        let Some(after) = state.user(username) else { return };
+        let Some(after) = state.user(username) else {
+            before.into_iter().for_each(|removed| self.warn_of_return(removed));
+            return;
+        };
         if before.and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
             && let Some(why) = self.unused_password(after)
         {
@@ -274,6 +277,18 @@ impl Service {
                 warn_of_overridden(&UserSpec { home, ..after.spec() }, after);
             }),
             _ => {}
+        }
+    }
+
+    /// Warns that the removal of a user does not keep it out, if a directory checks its logins.
+    fn warn_of_return(&self, removed: &User) {
+        if let Some(directory) = self.directories_for(Some(removed)).first() {
+            request_context::warn(format!(
+                "user {} returns at its next login, because directory {} checks it. To keep it out, remove it there, \
+                 or disable it here instead of removing it",
+                removed.username,
+                directory.name()
+            ));
         }
     }
 }
