@@ -26,7 +26,8 @@ FIELDS = {
         external_auth_cache_time start_directory two_factor_protocols ftp_security is_anonymous
         default_shares_expiration max_shares_expiration password_expiration password_strength access_time
         require_password_change additional_emails totp_config recovery_codes file_extensions 2fa_protocols
-        data_transfer_limits""",
+        data_transfer_limits password_policy share_policy enforce_secure_algorithms pre_login_cache_time
+        allowed_share_paths denied_share_paths denied_share_scopes custom1 custom_placeholders""",
     "Groups": "id name description created_at updated_at users admins user_settings.expires_in virtual_folders",
     "Folders": "id name mapped_path description used_quota_size used_quota_files last_quota_update users groups",
     "Mounts": "name virtual_path quota_size quota_files subpath",

@@ -38,7 +38,7 @@ pub(crate) const OUTPUT_ONLY: [&str; 23] = [
 
 /// SFTPGo's filters that this server does not implement. They must be empty, because accepting a value would suggest
 /// that it is enforced. docs/sftpgo-fields.md gives the reasons.
-const UNSUPPORTED_FILTERS: [&str; 18] = [
+const UNSUPPORTED_FILTERS: [&str; 27] = [
     "file_extensions",
     "tls_username",
     "tls_certs",
@@ -58,6 +58,16 @@ const UNSUPPORTED_FILTERS: [&str; 18] = [
     "require_password_change",
     "additional_emails",
     "recovery_codes",
+    // Fields of SFTPGo's enterprise edition, which its Terraform provider sends to every server.
+    "password_policy",
+    "share_policy",
+    "enforce_secure_algorithms",
+    "pre_login_cache_time",
+    "allowed_share_paths",
+    "denied_share_paths",
+    "denied_share_scopes",
+    "custom1",
+    "custom_placeholders",
 ];
 
 /// The user fields that a group's `user_settings` may have only if they are empty.

@@ -18,6 +18,7 @@ use super::body::{FromJsonBody, deserialize_body};
 use super::known;
 use crate::error::ApiError;
 use crate::service::callers::visibility::{visible_description, visible_referrers};
+use crate::service::records::filesystem::drop_absent_secrets;
 use crate::service::records::generic::RecordPolicy;
 use crate::service::records::omitted::OmittedFields;
 use crate::service::records::rule_input::portal_rights;
@@ -39,6 +40,10 @@ pub(crate) trait JsonRecord: RecordPolicy {
     fn spec(service: &Service, name: &Name, body: Self::Body) -> impl Future<Output = Result<Self, ApiError>> + Send;
     fn show(service: &Service, caller: &Caller, state: &State, row: &Record<Self>) -> Self::Shown;
 
+    /// Returns the settings of the record's own store in a request body, if this kind of record can have one.
+    fn filesystem(_body: &mut Self::Body) -> Option<&mut Value> {
+        None
+    }
     /// Runs the extra checks that apply only to records in a dump.
     fn validate_dump_row(_body: &Self::Body) -> Result<(), ApiError> {
         Ok(())
@@ -70,6 +75,13 @@ pub(crate) async fn replace<S: JsonRecord>(
         Ok(())
     };
     service.edit_record(caller, id, &name, expected, edit).await
+}
+
+/// Applies [`drop_absent_secrets`] to the body of a PUT.
+pub(crate) fn fit_secrets<S: JsonRecord>(service: &Service, name: &Name, body: &mut S::Body) {
+    if let Some(filesystem) = S::filesystem(body) {
+        drop_absent_secrets(filesystem, service.record_filesystem(&service.local_state(), S::KIND, name));
+    }
 }
 
 /// Returns the plural name of a record type, such as `admins`, as used in URLs and dumps.

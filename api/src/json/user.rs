@@ -36,7 +36,7 @@ pub(crate) struct UserBody {
     email: String,
     /// When the user expires, in milliseconds since 1970. 0 means never.
     expiration_date: u64,
-    /// A plain password, or a hash in a supported format. If a PUT omits it, the stored password is kept.
+    /// A plain password, or a hash in a supported format. If it is omitted or empty, a PUT keeps the stored password.
     pub password: Option<String>,
     /// How to interpret `password`. `auto` stores a supported hash, refuses other hashes, and treats anything else as a
     /// plain password. `clear` always treats it as a plain password. `hash` requires a hash.
@@ -46,7 +46,7 @@ pub(crate) struct UserBody {
     /// An absolute path in a configured storage. If empty, a folder named after the user in the first storage.
     home_dir: String,
     /// The settings of the user's own object store, used instead of `home_dir`. See docs/object-storage.md.
-    filesystem: Value,
+    pub filesystem: Value,
     /// The owner of new files on the nodes. 0 means the service's own user.
     uid: u32,
     gid: u32,
@@ -84,6 +84,11 @@ impl UserBody {
     /// Returns the omitted fields that a replacement keeps, apart from the password.
     pub(crate) fn omitted(&self) -> OmittedFields {
         OmittedFields { status: self.status.is_none(), ..self.filters.omitted(self.transfer(), &self.virtual_folders) }
+    }
+
+    /// Returns whether the body has `"password": ""`, which removes the password in SFTPGo.
+    pub(crate) fn has_empty_password(&self) -> bool {
+        self.password.as_deref() == Some("")
     }
 
     fn transfer(&self) -> TransferLimits {

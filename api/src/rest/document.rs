@@ -199,6 +199,7 @@ fn ignored_parameter(path: &str) -> Option<&'static str> {
         "/users" | "/users/{username}" | "/groups" | "/groups/{name}" | "/folders" | "/folders/{name}" => {
             "confidential_data"
         }
+        "/admins" | "/admins/{username}" => "confidential_data",
         "/connections/{id}" => "node",
         "/dumpdata" => "indent",
         "/quotas/users/{username}/usage" => "mode",

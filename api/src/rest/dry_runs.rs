@@ -16,6 +16,7 @@ use crate::json::ip_lists::IpListEntryInput;
 use crate::json::shape::JsonRecord;
 use crate::json::user::UserBody;
 use crate::service::records::dry_run::{AccessAnswer, AccessQuestion};
+use crate::service::records::kept_credentials;
 use crate::service::records::preview::Preview;
 use crate::service::{Caller, Service};
 
@@ -39,10 +40,15 @@ pub(super) async fn preview(
     QueryParams(query): QueryParams<PreviewQuery>,
     JsonBody(body): JsonBody<UserBody>,
 ) -> Answer {
+    let has_empty_password = body.has_empty_password();
     let (username, spec, omitted) = super::users::replacement(&service, &username, body).await?;
     if query.create {
         return shown(service.preview_creation(&caller, username, spec).await?);
     }
+    if has_empty_password {
+        kept_credentials::warn_of_password(&service.local_state(), &caller, &username);
+    }
+
     let patch =
         WithSecret { record: omitted.patch(&service.local_state(), &username, spec.record), sealed: spec.sealed };
     shown(service.preview_update(&caller, username, None, patch).await?)
@@ -53,9 +59,10 @@ pub(super) async fn preview_record<S: JsonRecord>(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
     QueryParams(query): QueryParams<PreviewQuery>,
-    JsonBody(body): JsonBody<S::Body>,
+    JsonBody(mut body): JsonBody<S::Body>,
 ) -> Answer {
     let (name, omitted) = (crate::json::shape::parse_name::<S>(&name)?, S::omitted(&body));
+    crate::json::shape::fit_secrets::<S>(&service, &name, &mut body);
     let mut spec = S::spec(&service, &name, body).await?;
     if query.create {
         return shown(service.preview_new_record(&caller, name, spec).await?);

@@ -54,13 +54,14 @@ pub(super) async fn replace<S: JsonRecord>(
     Extension(caller): Extension<Caller>,
     change_headers: ChangeHeaders,
     Path(name): Path<String>,
-    JsonBody(body): JsonBody<S::Body>,
+    JsonBody(mut body): JsonBody<S::Body>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
     let name = parse_name::<S>(&name)?;
     let (given, omitted) = (S::name(&body), S::omitted(&body));
     if !given.is_empty() && parse_name::<S>(given).ok().as_ref() != Some(&name) {
         return Err(ApiError::field(S::KEY, "it cannot be renamed").into());
     }
+    shape::fit_secrets::<S>(&service, &name, &mut body);
     let spec = S::spec(&service, &name, body).await?;
     let (id, expected) = (change_headers.request_id, change_headers.expected_revision);
     let changed = shape::replace(&service, &caller, id, name, expected, (spec, omitted)).await?;

@@ -15,8 +15,9 @@ use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::user::{UserBody, UserShown};
-use crate::service::records::filesystem::WithSecret;
+use crate::service::records::filesystem::{WithSecret, drop_absent_secrets};
 use crate::service::records::input::UserInput;
+use crate::service::records::kept_credentials;
 use crate::service::records::omitted::OmittedFields;
 use crate::service::records::presets::Preset;
 use crate::service::records::users::{CreatedUser, UserFilter};
@@ -110,9 +111,14 @@ pub(super) async fn replace(
     Path(username): Path<String>,
     JsonBody(body): JsonBody<UserBody>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
+    let has_empty_password = body.has_empty_password();
     let (username, spec, omitted) = replacement(&service, &username, body).await?;
     let (id, expected) = (change_headers.request_id, change_headers.expected_revision);
     let mut changed = service.replace_user(&caller, id, username.clone(), expected, spec, omitted).await?;
+    if has_empty_password {
+        kept_credentials::warn_of_password(&service.local_state(), &caller, &username);
+    }
+
     let revision = changed.index;
     if query.disconnect == 1 {
         let ended = service.disconnect_users(&caller, [&username]).await.map_err(|error| {
@@ -130,12 +136,14 @@ pub(super) async fn replace(
 pub(super) async fn replacement(
     service: &Service,
     username: &str,
-    body: UserBody,
+    mut body: UserBody,
 ) -> Result<(Username, WithSecret<UserSpec>, OmittedFields), ApiError> {
     let username = name::username(username)?;
     if !body.username.is_empty() && name::username(&body.username).as_ref() != Ok(&username) {
         return Err(ApiError::field("username", "a user cannot be renamed"));
     }
+    drop_absent_secrets(&mut body.filesystem, service.filesystem_shown(&service.local_state(), &username));
+
     let omitted = body.omitted();
     let spec = service.spec(&username, body.try_into()?).await?;
     let omitted = OmittedFields { password: spec.record.password_hash.is_none(), ..omitted };

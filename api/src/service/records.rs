@@ -11,6 +11,7 @@ pub(crate) mod group_members;
 pub mod groups;
 mod home_folders;
 pub mod input;
+pub(crate) mod kept_credentials;
 pub(crate) mod login_methods;
 pub mod mounts;
 pub(crate) mod nested_fields;

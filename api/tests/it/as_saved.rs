@@ -102,6 +102,6 @@ async fn what_sftpgo_denies_is_taken_in_its_own_words() {
     let stored = server.get("/users/ann").await.json()["filters"].take();
     assert_eq!(
         json!([stored["denied_login_methods"], stored["denied_protocols"]]),
-        json!([["keyboard-interactive", "password-over-SSH"], ["FTP"]])
+        json!([["keyboard-interactive", "password-over-SSH"], ["DAV", "FTP"]])
     );
 }

@@ -12,13 +12,14 @@ use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::known;
 use crate::json::user::{Nothing, Totp};
 use crate::service::callers::totp::check_enrolled;
+use crate::service::records::kept_credentials;
 use crate::service::records::omitted::OmittedFields;
 use crate::service::records::record_input::AdminInput;
 use crate::service::request::checks::{PasswordKind, is_lock};
 use crate::service::{Caller, Service};
 
-const UNSUPPORTED_FILTERS: [&str; 4] =
-    ["recovery_codes", "preferences", "require_two_factor", "require_password_change"];
+const UNSUPPORTED_FILTERS: [&str; 5] =
+    ["recovery_codes", "preferences", "require_two_factor", "require_password_change", "disable_password_auth"];
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -55,8 +56,8 @@ struct AdminFiltersBody {
     totp_config: Value,
     /// The addresses and networks that the admin may connect from. Empty means all.
     allow_list: Vec<String>,
-    /// Whether API keys that are not bound to a particular admin may act as this admin.
-    allow_api_key_auth: bool,
+    /// Whether API keys that are not bound to a particular admin may act as this admin. Its own keys always work.
+    allow_api_key_auth: Option<bool>,
 }
 
 fn filter_fields(schema: &mut Schema) {
@@ -133,6 +134,10 @@ impl JsonRecord for AdminSpec {
         if Totp::is_claimed(&body.filters.totp_config) {
             check_enrolled(&service.local_state(), &TotpOwner::Admin(name.clone()))?;
         }
+        if body.filters.allow_api_key_auth == Some(false) {
+            kept_credentials::warn_of_api_keys(&service.local_state(), name);
+        }
+
         let input = AdminInput {
             status: body.status,
             password: body.password,
@@ -143,7 +148,7 @@ impl JsonRecord for AdminSpec {
             additional_info: body.additional_info,
             role: body.role,
             allow_list: body.filters.allow_list,
-            allow_api_key_auth: body.filters.allow_api_key_auth,
+            allow_api_key_auth: body.filters.allow_api_key_auth.unwrap_or_default(),
         };
         service.admin_spec(input).await
     }

@@ -126,6 +126,10 @@ impl JsonRecord for FolderSpec {
         service.folder_spec(&service.local_state(), name, body.into())
     }
 
+    fn filesystem(body: &mut FolderBody) -> Option<&mut Value> {
+        Some(&mut body.filesystem)
+    }
+
     fn omitted(body: &FolderBody) -> OmittedFields {
         let limits = [("quota_size", body.quota_size), ("quota_files", body.quota_files)];
         let names = limits.into_iter().filter_map(|(name, limit)| limit.is_none().then_some(name)).collect();

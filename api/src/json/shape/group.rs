@@ -166,6 +166,10 @@ impl JsonRecord for GroupSpec {
         convert(service, &service.local_state(), name, body.try_into()?)
     }
 
+    fn filesystem(body: &mut GroupBody) -> Option<&mut Value> {
+        Some(&mut body.user_settings.filesystem)
+    }
+
     fn omitted(body: &GroupBody) -> OmittedFields {
         body.user_settings.filters.omitted(body.user_settings.transfer(), &body.virtual_folders)
     }

@@ -79,6 +79,15 @@ pub(crate) fn is_local(filesystem: &Value) -> bool {
     filesystem["provider"].is_null() || filesystem["provider"] == 0
 }
 
+/// Removes the redacted S3 secrets that the `stored` settings lack. In a PUT, SFTPGo's Terraform provider sends every
+/// unchanged secret as redacted, even one that was never set. A dump is not treated so: its redacted secret did exist.
+pub(crate) fn drop_absent_secrets(filesystem: &mut Value, stored: Option<Value>) {
+    let Some(stored) = stored.filter(|stored| stored["s3config"].is_object()) else { return };
+    let Some(given) = filesystem.get_mut("s3config").and_then(Value::as_object_mut) else { return };
+
+    given.retain(|name, value| value["status"] != "Redacted" || !stored["s3config"][name].is_null());
+}
+
 /// Refuses a passphrase for local files. They would be stored in the clear while the operator thinks otherwise.
 fn refuse_passphrase(filesystem: &Value) -> Result<(), ApiError> {
     let passphrase = &filesystem["cryptconfig"]["passphrase"];

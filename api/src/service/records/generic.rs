@@ -13,7 +13,7 @@ use flotilla_model::{
 
 use super::mounts::take_quotas;
 use super::preview::Subject;
-use super::{foreign_homes, retention_changes};
+use super::{foreign_homes, kept_credentials, retention_changes};
 use crate::access::{RecordAction, Verb};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
@@ -143,6 +143,10 @@ impl RecordPolicy for AdminSpec {
     /// Logs a warning if the password of an admin with API keys changes. The keys stay valid, and anyone who knew the
     /// old password could have created one.
     fn warn(state: &State, name: &Name, before: &Self, after: &Self) {
+        if before.allow_api_key_auth && !after.allow_api_key_auth {
+            kept_credentials::warn_of_api_keys(state, name);
+        }
+
         let keys = api_keys_of(state, name);
         if before.password_hash != after.password_hash && !keys.is_empty() {
             let api_keys = keys.join(", ");
@@ -158,7 +162,7 @@ impl RecordPolicy for AdminSpec {
 }
 
 /// Returns the ids of the API keys bound to an admin.
-fn api_keys_of(state: &State, name: &Name) -> Vec<String> {
+pub(super) fn api_keys_of(state: &State, name: &Name) -> Vec<String> {
     let id = |kind: &TokenKind| match kind {
         TokenKind::ApiKey { id, admin: Some(admin), .. } if admin == name => Some(id.to_string()),
         _ => None,

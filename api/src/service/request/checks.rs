@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use flotilla_auth::Cidr;
 use flotilla_auth::name;
+use flotilla_model::level::DENIED_WEBDAV;
 use flotilla_model::{Filters, MemberOf, Membership, Name, Permission, Status};
 
 use crate::access::PERMISSIONS;
@@ -17,6 +18,9 @@ pub(crate) use password::{Password, is_lock, password, password_length};
 
 /// The largest uid or gid, as in SFTPGo.
 const MAX_ID: u32 = i32::MAX as u32;
+
+/// SFTPGo's name for WebDAV, which is not served. Its denial is stored, because clients compare what they read back.
+pub(crate) const WEBDAV: &str = "DAV";
 
 pub(crate) fn status(number: u32) -> Result<Status, ApiError> {
     match number {
@@ -82,13 +86,17 @@ pub(in crate::service) fn folder(path: &str) -> Result<String, ApiError> {
 }
 
 pub(crate) fn filters(mut filters: Filters, feature_level: u32) -> Result<Filters, ApiError> {
-    // This server has no WebDAV, so denying it has no effect.
-    filters.denied_protocols.retain(|name| name != "DAV");
+    // Older nodes would end a user's sessions when WebDAV is denied.
+    if feature_level < DENIED_WEBDAV {
+        filters.denied_protocols.retain(|name| name != WEBDAV);
+    }
+
     let allowed_ip = networks("filters.allowed_ip", &filters.allowed_ip)?;
     let denied_ip = networks("filters.denied_ip", &filters.denied_ip)?;
     let denied_login_methods =
         crate::service::records::login_methods::normalize(filters.denied_login_methods, feature_level)?;
-    one_of("filters.denied_protocols", &filters.denied_protocols, &crate::Protocol::FILTER_NAMES)?;
+    let served = Vec::from_iter(filters.denied_protocols.iter().filter(|name| *name != WEBDAV).cloned());
+    one_of("filters.denied_protocols", &served, &crate::Protocol::FILTER_NAMES)?;
     Ok(Filters { allowed_ip, denied_ip, denied_login_methods, ..filters })
 }
 

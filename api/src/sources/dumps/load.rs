@@ -13,6 +13,7 @@ use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::json::shape::{JsonRecord, replace};
 use crate::service::activity::progress::LoadGuard;
+use crate::service::request::request_context;
 use crate::service::{AppliedChange, Caller, Service, change_each, merge_outcomes};
 
 /// The most records that are deduplicated one by one. Each uses two request ids. The cluster must retain all of them
@@ -92,6 +93,14 @@ impl Dumps<'_> {
         let mut notes = dump.fit(self.service, caller, &options).await.map_err(with_id)?;
         notes.extend(dump.check_sections().map_err(with_id)?);
         let dump = ValidatedDump::read(self.service, loading, dump).await.map_err(with_id)?;
+        if options.mode != LoadMode::Skip
+            && let Some(warning) = dump.kept_passwords(&self.service.local_state())
+        {
+            // The list of warnings is short, and may be full.
+            notes.push(warning.clone());
+            request_context::warn(warning);
+        }
+
         let (without_effect, caller) = (dump.without_effect(self.service), &caller.clone().in_bulk());
         let writer = Writer { service: self.service, caller, loading, options, numbered, sections: Mutex::default() };
         // Part of the dump may be written. Report the load's id, not the failed record's.

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_auth::name;
 use flotilla_model::command::{CreateUser, Put, WriteCondition};
-use flotilla_model::{AdminSpec, BanSpec, Command, FolderSpec, GroupSpec, HTTP, Name, RoleSpec, UserSpec, Username};
+use flotilla_model::{
+    AdminSpec, BanSpec, Command, FolderSpec, GroupSpec, HTTP, Name, RoleSpec, State, UserSpec, Username,
+};
 use serde_json::Value;
 
 use super::{DumpInput, VERSION};
@@ -16,6 +18,7 @@ use crate::json::user::UserBody;
 use crate::service::Service;
 use crate::service::activity::progress::LoadGuard;
 use crate::service::records::groups::dormant_settings;
+use crate::service::records::kept_credentials;
 use crate::service::records::omitted::OmittedFields;
 use crate::service::records::preview::{flaws_of_folder, flaws_of_group, flaws_of_settings};
 use crate::service::records::unsupported::check_groups;
@@ -123,6 +126,26 @@ impl ValidatedDump {
         let folders = self.folders.iter().filter(|(_, (spec, _))| is_outside(&spec.mapped_path));
         let folders = folders.map(|(name, _)| format!("folder {name}: mapped_path"));
         groups.chain(folders).chain(self.flaws(service)).take(MAX_LISTED).collect()
+    }
+
+    /// Returns a warning that names the users and admins who keep their passwords, although the dump has none.
+    pub fn kept_passwords(&self, state: &State) -> Option<String> {
+        let mut users = Vec::new();
+        for (name, _, omitted) in &self.users {
+            if omitted.password && state.user(name).is_some_and(|user| user.password_hash.is_some()) {
+                users.push(name.to_string());
+            }
+        }
+
+        let mut admins = Vec::new();
+        for (name, (spec, _)) in &self.admins {
+            let stored = state.record::<AdminSpec>(name);
+            if spec.password_hash.is_none() && stored.is_some_and(|row| row.spec.password_hash.is_some()) {
+                admins.push(name.to_string());
+            }
+        }
+
+        kept_credentials::warning_of_dump(&users, &admins)
     }
 
     /// Returns one line for each record with values that cannot work.

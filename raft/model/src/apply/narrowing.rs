@@ -2,11 +2,12 @@
 
 use crate::LoginMethods;
 use crate::level::ACCOUNTS;
+use crate::level::DENIED_WEBDAV;
 use crate::level::PRECISE_CUTS;
 use crate::record::session::key_text;
 use crate::rights::{Permissions, has_patterns};
 use crate::{CutReason, Permission, Status, User, WallTime};
-use crate::{Filters, NO_OPEN_LINKS, PortalRight, Rule, Rules};
+use crate::{Filters, NO_OPEN_LINKS, PortalRight, Protocol, Rule, Rules};
 
 /// Returns whether the change touches a field that logins depend on. If so, a login in progress that was verified
 /// against the old record is refused.
@@ -70,7 +71,7 @@ pub(super) fn reason(before: &User, after: &User, wall: WallTime, feature_level:
         || moves_mounts
         || is_another_owner
         || before.home != after.home
-        || narrows_filters(before, after)
+        || narrows_filters(before, after, feature_level)
         || narrows_rules(&before.rules, &after.rules)
         || narrows_permissions(&before.permissions, &after.permissions, feature_level);
     takes.then_some(CutReason::UserChanged)
@@ -143,7 +144,7 @@ fn narrows_rule(rule: &Rule, before: &Rules, after: &Rules) -> bool {
     }
 }
 
-fn narrows_filters(before: &User, after: &User) -> bool {
+fn narrows_filters(before: &User, after: &User, feature_level: u32) -> bool {
     let before = &before.filters;
     let Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size } =
         &*after.filters;
@@ -151,8 +152,15 @@ fn narrows_filters(before: &User, after: &User) -> bool {
     allows_less(&before.allowed_ip, allowed_ip)
         || lacks(&before.denied_ip, denied_ip)
         || lacks(&before.denied_login_methods, denied_login_methods)
-        || lacks(&before.denied_protocols, denied_protocols)
+        || denies_more_protocols(&before.denied_protocols, denied_protocols, feature_level)
         || lowers(before.max_upload_file_size, *max_upload_file_size)
+}
+
+fn denies_more_protocols(before: &[String], after: &[String], feature_level: u32) -> bool {
+    if feature_level < DENIED_WEBDAV {
+        return lacks(before, after);
+    }
+    Protocol::ALL.into_iter().any(|protocol| protocol.is_in(after) && !protocol.is_in(before))
 }
 
 /// Returns whether any path has a permission in `before` that it lacks in `after`. Only the paths listed in the two

@@ -9,6 +9,7 @@ use crate::human::permissions::{beyond, display};
 use crate::human::rules::display_patterns;
 use crate::human::settings::{Row, login_methods};
 use crate::human::value::sanitize;
+use crate::service::request::checks::WEBDAV;
 
 /// The most entries that one warning names.
 const MAX_NAMED: usize = 4;
@@ -30,7 +31,8 @@ fn wider_filters(old: &Filters, new: &Filters) -> Vec<(&'static str, Vec<String>
     let Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size: _ } = new;
 
     let ranges = outside(&old.denied_ip, denied_ip).map(|range| format!("{range} is no longer denied"));
-    let protocols = lost(&old.denied_protocols, denied_protocols).map(|name| format!("{name} is no longer denied"));
+    let opened = lost(&old.denied_protocols, denied_protocols).filter(|name| *name != WEBDAV);
+    let protocols = opened.map(|name| format!("{name} is no longer denied"));
 
     // Outside SSH, only the denial of `password` counts.
     let opens_passwords = lost(&old.denied_login_methods, denied_login_methods).any(|method| method == "password");
