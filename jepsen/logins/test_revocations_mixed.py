@@ -1,0 +1,264 @@
+"""Gives each user several sources at once. No source may undo what another has said, in any order of steps.
+
+A failed test prints its steps, which can be pasted into a test of their own.
+"""
+
+import contextlib
+import os
+import random
+import re
+
+import pytest
+from mixed_release import restore
+from mixed_sources import LDAP_GROUPS, WAYS, serving
+from mixed_story import Story
+
+# It has logins after a closed row, an imported group, a refused row, a takeover and a deleted LDAP group.
+GATE_SEED = 1165
+FIRST_SEED = int(os.environ.get("FLOTILLA_SEED", "1"))
+LONG_SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FLOTILLA_SEEDS", "20")))
+STEPS = 150
+PEOPLE_AT_ONCE = 3
+TABLE_GIVES = ["table-group", "table-rule", "common-group", "share"]
+
+
+@pytest.fixture
+def begin(tmp_path):
+    """Starts LDAP and a node for one test, because a refused row or a deleted group concerns all users."""
+    with contextlib.ExitStack() as stack:
+        yield lambda waits_for_import=False: Story(stack.enter_context(serving(tmp_path, waits_for_import)))
+
+
+@pytest.fixture(scope="module")
+def story(tmp_path_factory):
+    with serving(tmp_path_factory.mktemp("shared")) as site:
+        yield Story(site)
+
+
+class RandomSteps:
+    """Takes a story's steps by chance. It mostly undoes what keeps a user out, because a refusal hides all else."""
+
+    def __init__(self, story, seed):
+        self.story, self.random = story, random.Random(seed)
+        self.weights = {
+            self.log_in: 30,
+            self.change_row: 22,
+            story.run_round: 14,
+            self.change_membership: 12,
+            self.change_status: 9,
+            self.change_restriction: 7,
+            self.change_ldap_group: 4,
+            self.add_person: 4,
+            self.change_lock: 2,
+        }
+
+    def take(self):
+        (step,) = self.random.choices(list(self.weights), self.weights.values())
+        step()
+
+    def chance(self, share):
+        return self.random.random() < share
+
+    def some(self, names):
+        return [name for name in names if self.chance(0.4)]
+
+    def somebody(self):
+        return self.random.choice(list(self.story.accounts)[-PEOPLE_AT_ONCE:])
+
+    def add_person(self):
+        groups = {"staff", *self.some(LDAP_GROUPS)} if self.chance(0.8) else set()
+        self.story.add_person(f"user{len(self.story.accounts)}", *sorted(groups & self.story.judge.ldap_groups))
+
+    def log_in(self):
+        self.story.log_in(self.somebody(), self.random.choices(WAYS, [4, 1, 1])[0])
+
+    def change_row(self):
+        name = self.somebody()
+        row = self.story.rows.get(name)
+        if row is None:
+            fields = {"is_open": self.chance(0.8), "is_refused": self.chance(0.3), "has_role": has_role(name)}
+            self.story.write_row(name, gives=self.some(TABLE_GIVES), **fields)
+        elif self.chance(0.1):
+            self.story.delete_row(name)
+        elif self.chance(0.2 if row.is_open else 0.6):
+            self.story.write_row(name, is_open=not row.is_open)
+        elif self.chance(0.6 if row.is_refused else 0.15):
+            self.story.write_row(name, is_refused=not row.is_refused)
+        else:
+            self.story.write_row(name, gives=sorted(row.gives ^ {self.random.choice(TABLE_GIVES)}))
+
+    def change_membership(self):
+        name, group = self.somebody(), self.random.choice(LDAP_GROUPS)
+        if group in self.story.judge.ldap_groups:
+            self.story.set_member(name, group, group not in self.story.accounts[name].ldap_groups)
+        else:
+            self.story.add_ldap_group(group)
+
+    def change_ldap_group(self):
+        missing = sorted(set(LDAP_GROUPS) - self.story.judge.ldap_groups)
+        if missing:
+            self.story.add_ldap_group(self.random.choice(missing))
+        else:
+            self.story.delete_ldap_group(self.random.choice([*LDAP_GROUPS, "share"]))
+
+    def change_lock(self):
+        locked = [name for name, account in self.story.accounts.items() if account.is_locked]
+        self.story.set_locked(locked[0] if locked else self.somebody(), not locked)
+
+    def change_status(self):
+        name = self.somebody()
+        who = self.editor_of(name)
+        if self.chance(0.7 if self.story.accounts[name].closed_by else 0.1):
+            self.story.open(who, name)
+        else:
+            self.story.close(who, name)
+
+    def change_restriction(self):
+        name = self.somebody()
+        who = self.editor_of(name)
+        restriction = "tenant-rule" if who == "tenant" else self.random.choice(["admin-group", "admin-rule"])
+        self.story.set_restriction(who, name, restriction, restriction not in self.story.accounts[name].edits)
+
+    def editor_of(self, name):
+        return "tenant" if has_role(name) and self.chance(0.5) else "admin"
+
+
+def has_role(name):
+    return int(name.removeprefix("user")) % 2 == 1
+
+
+def seeds():
+    return [GATE_SEED, *(pytest.param(seed, marks=pytest.mark.long) for seed in LONG_SEEDS if seed != GATE_SEED)]
+
+
+@pytest.mark.parametrize("seed", seeds())
+def test_no_source_undoes_what_another_has_said(begin, seed):
+    story = begin(waits_for_import=seed % 2 == 0)
+    steps = RandomSteps(story, seed)
+    for _ in range(PEOPLE_AT_ONCE):
+        steps.add_person()
+
+    for _ in range(STEPS):
+        steps.take()
+
+    # At last every source lets everybody in. The restrictions of a user who was closed show only now.
+    for group in sorted(set(LDAP_GROUPS) - story.judge.ldap_groups):
+        story.add_ldap_group(group)
+    for name in story.accounts:
+        story.write_row(name, is_open=True, is_refused=False, has_role=has_role(name))
+    story.run_round()
+    for name, account in story.accounts.items():
+        if account.is_locked:
+            story.set_locked(name, False)
+        if not account.ldap_groups:
+            story.set_member(name, "staff", True)
+        if account.closed_by:
+            story.log_in(name)
+            story.open("admin", name)
+        assert story.log_in(name) is not None
+
+
+def test_a_login_undoes_nothing_that_a_round_or_an_admin_has_said(story):
+    for name in ["closed", "dropped", "member"]:
+        story.add_person(name, "staff", "common-group")
+        story.write_row(name, gives=["table-group", "common-group"])
+    story.run_round()
+    story.set_restriction("admin", "member", "admin-group", True)
+    assert story.log_in("member") == {"table-group", "common-group", "admin-group"}
+    assert story.log_in("closed") and story.log_in("dropped")
+
+    story.write_row("closed", is_open=False)
+    story.delete_row("dropped")
+    story.write_row("member", gives=["table-group"])
+    story.run_round()
+    assert [story.log_in(name, way) for name in ["closed", "dropped"] for way in WAYS] == [None] * 6
+    assert story.log_in("member") == {"table-group", "common-group", "admin-group"}
+
+    story.set_member("member", "common-group", False)
+    story.open("admin", "closed")
+    assert story.log_in("member") == {"table-group", "admin-group"}
+    assert story.log_in("closed") == {"table-group", "common-group"}
+
+
+def test_a_missing_group_matches_nobody_and_a_lost_mapping_gives_nothing(begin):
+    story = begin()
+    story.add_person("stranger")
+    story.add_person("reader", "share")
+    story.add_person("member", "staff", "ldap-group")
+    story.write_row("member", gives=["table-group"])
+    story.run_round()
+    assert story.log_in("reader") == {"share"}
+
+    story.delete_ldap_group("share")
+    assert story.log_in("stranger") is None and story.log_in("reader") is None
+    assert story.log_in("member") == {"table-group", "ldap-group"}
+
+    story.map_groups("staff")
+    assert story.log_in("member") == {"table-group"}
+
+
+def test_a_directory_creates_no_user_whose_row_is_refused_or_still_to_come(begin):
+    story = begin(waits_for_import=True)
+    for name in ["closed", "limited", "new"]:
+        story.add_person(name, "staff")
+    story.write_row("closed", is_open=False, is_refused=True)
+    story.write_row("limited", gives=["table-rule"], is_refused=True)
+    assert story.log_in("limited") is None
+
+    story.run_round()
+    assert [story.log_in(name) for name in story.accounts] == [None] * 3
+
+    story.write_row("closed", is_refused=False)
+    story.write_row("limited", is_refused=False)
+    story.run_round()
+    assert [story.log_in(name) for name in story.accounts] == [None, {"table-rule"}, set()]
+
+
+def test_a_round_takes_a_directorys_user_over_and_keeps_an_admins_edits(story):
+    for name in ["former", "disabled", "limited"]:
+        story.add_person(name, "staff", "ldap-group")
+        story.log_in(name)
+        story.write_row(name, is_open=name != "former", gives=["table-group", "table-rule"])
+    story.close("admin", "disabled")
+    story.set_restriction("admin", "limited", "admin-group", True)
+    story.set_restriction("admin", "limited", "admin-rule", True)
+
+    story.run_round()
+
+    assert story.log_in("former") is None and story.log_in("disabled") is None
+    assert story.log_in("limited") == {"ldap-group", "table-group", "table-rule", "admin-group", "admin-rule"}
+
+
+def test_a_login_keeps_the_groups_of_a_user_whom_an_admin_has_added(story):
+    story.add_person("added", "staff", "ldap-group")
+    home = ["--home-dir", story.site.homes / "added"]
+    story.site.cli("user", "add", "added", "--no-password", "--checked-by", "corp", "--group", "admin-group", *home)
+
+    assert story.site.log_in("added") == {"ldap-group", "admin-group"}
+
+
+def test_a_tenant_cannot_take_the_name_of_a_person_whom_ldap_would_admit(story):
+    story.add_person("bob", "staff")
+    site = story.site
+
+    statuses = [site.tenant.rest("POST", "users", site.record(username=name)).status_code for name in ["bob", "Bob"]]
+
+    assert all(400 <= status < 500 for status in statuses), statuses
+    assert story.log_in("bob") == set()
+    assert site.tenant.add(username="kiosk")["role"] == "tenant"
+
+
+@pytest.mark.long
+def test_the_first_round_after_an_upgrade_corrects_or_names_whom_logins_have_widened(begin):
+    site = begin().site
+    restore(site)
+
+    printed = site.run_round()
+
+    # The old release has this remark too, and it blames an admin's edit.
+    remarks = re.sub(r"(?m)^.* unchanged +(-|keeps what was edited here: [\w, ]+)$", "", printed)
+    named = set(re.findall(r"\w+", remarks))
+    rights = {"reopened": None, "dropped": None, "stripped": {"table-group"}, "created": {"table-rule"}}
+    unseen = [name for name in rights if site.log_in(name) != rights[name] and name not in named]
+    assert unseen == [], printed
+    assert site.log_in("unharmed") == {"table-rule"} and "unharmed" not in named, printed
