@@ -84,6 +84,24 @@ def test_keys_that_cannot_read_upload_a_large_file(user_who_may):
     user.assert_holds({"in/f": 9 * MIB})
 
 
+def test_keys_that_cannot_read_the_copy_for_a_hook_are_refused_at_open(minio, cluster_with, order):
+    cluster = cluster_with("[actions]\nexecute_on = ['upload']\nexecute_sync = ['upload']\nhook = '/bin/true'", 1)
+
+    def user_who_reads(folder):
+        place = minio.place()
+        rights = [(["s3:ListBucket"], ""), (["s3:GetObject"], f"/{place}/{folder}*"), (WRITE + DELETE, f"/{place}/*")]
+        policy = [{"Effect": "Allow", "Action": names, "Resource": f"arn:aws:s3:::bucket{at}"} for names, at in rights]
+        return User(cluster, minio, minio.keys_with(policy), place=place)
+
+    refused = user_who_reads("in/")
+    pytest.raises(CommandFailed, refused.curl, order, "in/f").match("denied")
+    refused.assert_holds({})
+
+    served = user_who_reads("")
+    served.curl(order, "in/f")
+    served.assert_holds({"in/f": 7})
+
+
 def test_keys_that_cannot_delete_upload_and_are_fenced(user_who_may, order):
     user = user_who_may(WRITE, [""])
     user.curl(order, "f")

@@ -72,6 +72,16 @@ impl Store for S3 {
         }
     }
 
+    /// The object must exist, because the status 403 may also stand for a missing one. Another check may remove it.
+    async fn try_read(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
+        self.save(key, Bytes::new(), guard).await?;
+        let found = self.head(key, guard).await;
+
+        // Credentials that may not delete leave the empty object.
+        let _ = self.erase(key, guard).await;
+        Ok(found?.is_some())
+    }
+
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>> {
         let response = self.keyed_request(Method::HEAD, key).send(self, guard).await?;
         // Credentials that cannot list the whole bucket may get 403 for a missing object.

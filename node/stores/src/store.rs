@@ -230,6 +230,10 @@ pub trait Store: Send + Sync + 'static {
     async fn try_write(&self, _key: &str, _data: Bytes, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(true)
     }
+    /// Fails if the store would refuse to read an object at this unused key. Returns whether that is sure.
+    async fn try_read(&self, _key: &str, _guard: &GuardRef) -> VfsResult<bool> {
+        Ok(true)
+    }
 
     /// Returns the metadata at a key. Does not find a folder that exists only as a prefix of other keys.
     async fn head(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Object>>;

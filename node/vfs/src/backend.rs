@@ -446,8 +446,10 @@ pub trait StagedUpload: File {
         Ok(())
     }
     /// Declares that a hook will inspect the upload before it is published. Call it before the first write, because an
-    /// object store must send the data to a hidden key from the start.
-    async fn plan_review(&self) {}
+    /// object store must send the data to a hidden key from the start. Fails if the file could not be read there.
+    async fn plan_review(&self, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
     /// Makes the finished file readable for a hook but not for clients (protocol rule 12.4). Returns its path below the
     /// storage.
     async fn begin_review(&self, _guard: &GuardRef) -> VfsResult<Vec<u8>> {

@@ -192,8 +192,8 @@ impl StagedUpload for Upload {
         self.inner.close_published().await
     }
 
-    async fn plan_review(&self) {
-        self.inner.plan_review().await
+    async fn plan_review(&self, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.plan_review(guard).await
     }
 
     async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {

@@ -68,6 +68,19 @@ impl ObjectRoot {
         Ok(())
     }
 
+    /// Fails unless the credentials may read an upload that waits for a hook.
+    pub async fn check_readable(&self, guard: &GuardRef) -> VfsResult<()> {
+        let key = format!("{}probe-read", self.internal);
+        if self.writable.lock().get(&key).is_some_and(|checked| checked.elapsed() < CHECK_LIFETIME) {
+            return Ok(());
+        }
+
+        if self.store.try_read(&key, guard).await? {
+            self.writable.lock().insert(key, Instant::now());
+        }
+        Ok(())
+    }
+
     /// Makes the next uploads ask the store at OPEN, after it has refused one to `key` at CLOSE.
     pub fn note_refusal(&self, key: &str, size: u64) {
         self.refused_sizes.lock().insert(self.account, size);

@@ -231,8 +231,10 @@ impl StagedUpload for Upload {
         replaced
     }
 
-    async fn plan_review(&self) {
+    async fn plan_review(&self, guard: &GuardRef) -> VfsResult<()> {
+        self.home.check_readable(guard).await?;
         self.divert(&mut self.writer.lock().await.draft);
+        Ok(())
     }
 
     async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {

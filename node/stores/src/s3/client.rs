@@ -120,7 +120,9 @@ impl Server for S3 {
             // reqsign takes only ASCII. It also does not join a run of spaces, as the store does before its check.
             let is_signable = |value: &HeaderValue| value.to_str().is_ok_and(|text| !text.contains("  "));
             if !head.headers.values().all(is_signable) {
-                return Err(VfsError::Invalid("the file's metadata must be ASCII, without two spaces in a row"));
+                return Err(VfsError::Invalid(
+                    "the store's settings and the file's metadata must be ASCII, without two spaces in a row",
+                ));
             }
 
             let signed = signer.sign(&mut head, None).await;

@@ -62,7 +62,7 @@ pub(super) async fn without_old_bytes(
     upload.min_size.store(found.state.stored.unwrap_or(0), Ordering::Release);
     upload.set_old_version(found.stored.clone());
     upload.set_lacks_old_bytes(true);
-    upload.plan_review(mount, change, None, false).await;
+    upload.plan_review(mount, change, None, false).await?;
 
     let transfer = Transfer::new(path, rights.reached());
     Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)))

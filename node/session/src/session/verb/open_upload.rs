@@ -72,7 +72,7 @@ pub(super) async fn begin(
     if flags.whole.is_some() || is_staged && mount.config().checksums {
         upload.end_on_error(mount, upload.begin_checksum(mount, change).await).await?;
     }
-    upload.plan_review(mount, change, None, false).await;
+    upload.plan_review(mount, change, None, false).await?;
 
     let begun = match (is_staged, replaces) {
         (false, _) => publish_for_writing(mount, change, &upload).await,

@@ -54,7 +54,7 @@ pub(super) async fn open(
         if is_new {
             upload.note_new_content();
         }
-        upload.plan_review(mount, change, Some(base), is_new).await;
+        upload.plan_review(mount, change, Some(base), is_new).await?;
         return Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)));
     }
     let file = mount.root.open(path.as_bytes(), &change.guard).await.map_err(|error| mount.failure(error))?;

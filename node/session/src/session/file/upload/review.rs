@@ -37,17 +37,28 @@ pub(super) enum Reviewed {
 impl Upload {
     /// Arranges for the `upload` hook to check the staged file at CLOSE, if the hook is configured that way. Call it
     /// before the first write.
-    pub async fn plan_review(&self, mount: &Mount, change: &Change<'_>, base: Option<FileStat>, has_made_base: bool) {
-        if mount.reviews_uploads() {
-            self.staged.writable(change).plan_review().await;
-            self.review.get_or_init(|| Review {
-                via: RequestSource::current(),
-                started: Instant::now(),
-                base,
-                has_made_base,
-                is_called: false.into(),
-            });
+    pub async fn plan_review(
+        &self,
+        mount: &Mount,
+        change: &Change<'_>,
+        base: Option<FileStat>,
+        has_made_base: bool,
+    ) -> Result<(), FileError> {
+        if !mount.reviews_uploads() {
+            return Ok(());
         }
+
+        let planned = self.staged.writable(change).plan_review(&change.guard).await;
+        self.end_on_error(mount, planned.map_err(|error| mount.failure(error))).await?;
+
+        self.review.get_or_init(|| Review {
+            via: RequestSource::current(),
+            started: Instant::now(),
+            base,
+            has_made_base,
+            is_called: false.into(),
+        });
+        Ok(())
     }
 
     pub fn is_reviewed(&self) -> bool {
