@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::RunStep;
-use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS};
+use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS, REMOVES_LIST_ENTRIES, SEPARATE_SOURCES};
 use flotilla_model::{Name, Origin, Phase, Source, State, User, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
@@ -17,10 +17,12 @@ use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::activity::logins::numbers;
 use crate::sources::imports::input::{bounded, plan_base, source};
-use crate::sources::imports::{Importer, PlanBase, StepsOutcome, stale};
+use crate::sources::imports::{Importer, PlanBase, StepsOutcome, listing, stale};
 
 /// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";
+/// The prefix for the list of the other imported records.
+const RECORD_LIST: &str = "imported_records";
 /// The number of imported users that `ListImported` examines per page, before it filters them.
 const PAGE: usize = 5_000;
 
@@ -62,6 +64,8 @@ impl Imports for GrpcAdapter {
                 revokes_rights,
                 login_hooks,
                 source_columns,
+                removes_entries: state.feature_level() >= REMOVES_LIST_ENTRIES,
+                holds_directories: state.feature_level() >= SEPARATE_SOURCES,
             },
         ))
     }
@@ -80,6 +84,9 @@ impl Imports for GrpcAdapter {
     ) -> Result<Response<v1::ListImportedResponse>, Status> {
         let state = self.importer().import_state(&caller(&request)?)?;
         let source = source(&request.get_ref().source)?;
+        if request.get_ref().records {
+            return Ok(answer(state.applied_index(), page_of_records(&state, &source, &request.get_ref().page_token)?));
+        }
         let after = page_after(LIST, &request.get_ref().page_token, name::username)?;
         let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(PAGE).map(AsRef::as_ref).collect();
         let imported =
@@ -88,17 +95,17 @@ impl Imports for GrpcAdapter {
             user.revision <= request.get_ref().added_by_index && state.origin(&user.username).is_none()
         };
         let added = state.awaiting_import(&source).filter(is_due).take(if after.is_none() { PAGE } else { 0 });
-        let users =
-            imported.chain(added).filter(|user| user.spec().status == flotilla_model::Status::Enabled).map(|user| {
-                v1::list_imported_response::Imported {
-                    username: user.username.to_string(),
-                    revision: user.revision,
-                    edited_by_hand: state.origin(&user.username).is_some_and(|origin| origin.revision != user.revision),
-                }
-            });
+        let users = imported.chain(added).filter(|user| state.is_open_for_import(user)).map(|user| {
+            v1::list_imported_response::Imported {
+                username: user.username.to_string(),
+                revision: user.revision,
+                edited_by_hand: state.origin(&user.username).is_some_and(|origin| origin.revision != user.revision),
+            }
+        });
         let next_page_token =
             page.get(PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
-        Ok(answer(state.applied_index(), v1::ListImportedResponse { users: users.collect(), next_page_token }))
+        let page = v1::ListImportedResponse { users: users.collect(), next_page_token, records: Vec::new() };
+        Ok(answer(state.applied_index(), page))
     }
 
     async fn find_folders(
@@ -150,6 +157,10 @@ impl Imports for GrpcAdapter {
                 self.importer().expect_rounds(&caller, &source, request.period_ms).await?;
                 StepsOutcome::default()
             }
+            Step::NoteDirectory => {
+                self.importer().note_directory(&caller, &source, request.directory, request.has_waiting_rows).await?;
+                StepsOutcome::default()
+            }
             Step::NoteColumns => {
                 let steps = vec![RunStep::NoteColumns(request.source_columns)];
                 self.importer().advance_run(&caller, &source, request.run, steps).await?
@@ -171,6 +182,15 @@ impl GrpcAdapter {
         let (unconfirmed_nodes, log_index) = (numbers(&advanced.unconfirmed), state.applied_index());
         answer(log_index, v1::RunResponse { source, misfits: advanced.misfits, unconfirmed_nodes, log_index })
     }
+}
+
+fn page_of_records(state: &State, source: &Name, token: &str) -> Result<v1::ListImportedResponse, ApiError> {
+    let after = page_after(RECORD_LIST, token, listing::parse_key)?;
+    let page = Vec::from_iter(state.record_origins_after(after).take(PAGE));
+
+    let records = page.iter().filter_map(|origin| listing::record(state, source, &origin.key)).collect();
+    let next = page.get(PAGE - 1).map(|last| page_token(state, RECORD_LIST, listing::key_text(&last.key)));
+    Ok(v1::ListImportedResponse { users: Vec::new(), next_page_token: next.unwrap_or_default(), records })
 }
 
 fn source_message(state: &State, source: &Source) -> v1::ImportSource {

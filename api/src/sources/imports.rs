@@ -4,6 +4,7 @@
 mod fields;
 mod folders;
 pub(crate) mod input;
+pub(crate) mod listing;
 mod plan;
 mod records;
 mod refused;

@@ -1,6 +1,7 @@
 //! `flotilla import …`: plans, applies and undoes imports of users.
 
 mod apply;
+mod deleted;
 mod doubts;
 mod follow;
 mod link;

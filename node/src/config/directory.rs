@@ -38,6 +38,8 @@ pub struct DirectorySection {
     /// Asks a `pre-login` hook only about unknown names. Its users become ordinary users.
     #[serde(default)]
     pub new_users_only: bool,
+    /// The source of an import. The directory creates no user before its first round, or while its rows wait.
+    pub after_import: Option<String>,
     /// The time for an answer, from 1 to 5 seconds.
     #[serde(default = "max_timeout_seconds")]
     pub timeout_seconds: u64,
@@ -188,6 +190,7 @@ impl DirectorySection {
         let requires_group = self.ldap.as_ref().is_some_and(|ldap| ldap.require_group);
         let uses_member_of = self.groups.iter().any(|group| group.member_of.is_some());
         let is_interval = self.recheck_seconds.is_none_or(|seconds| (1..=86_400).contains(&seconds));
+        let is_source = self.after_import.as_deref().is_none_or(|name| flotilla_auth::name::record_name(name).is_ok());
         vec![
             ("name", flotilla_model::StorageName::parse(&self.name).is_ok(), "use lower-case letters, digits, - and _"),
             ("hook", has_hook != (kind == Ldap), "give a URL, or a hook's absolute path; ldap takes neither"),
@@ -198,6 +201,7 @@ impl DirectorySection {
             ("groups", self.groups.is_empty() || !is_hook, "a hook names the groups itself: see allowed_groups"),
             ("groups", !uses_member_of || kind == Ldap, "only ldap takes member_of"),
             ("ldap.require_group", uses_member_of || !requires_group, "give groups with member_of"),
+            ("after_import", is_source, "give the name of an import's source"),
             ("timeout_seconds", (1..=max_timeout_seconds()).contains(&self.timeout_seconds), "give 1 to 5"),
             ("recheck_seconds", is_interval, "give 1 to 86400"),
             ("recheck_seconds", self.recheck_seconds.is_none() || !self.new_users_only, "new_users_only takes none"),

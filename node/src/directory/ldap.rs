@@ -127,8 +127,12 @@ impl LdapServer {
             }
             memberships.ask_groups(ldap, &entry.dn, names).await?;
         }
-        if self.section.require_group && memberships.matched.is_empty() && memberships.undecided.is_empty() {
-            return Ok(Reply::No("knows the user, but no member_of matches"));
+        if self.section.require_group && memberships.matched.is_empty() {
+            return Ok(Reply::No(if memberships.undecided.is_empty() {
+                "knows the user, but no member_of matches"
+            } else {
+                "knows the user, but no member_of matches, and the server does not show all of those groups"
+            }));
         }
         Ok(Answer { is_vouched: is_password(question), ..self.answer(&entry, memberships)? }.into())
     }

@@ -55,7 +55,7 @@ pub fn of_hook(name: &str, fields: Value) -> Result<Answer> {
     Ok(Answer::new(username, fields, json!({"status": 0})))
 }
 
-/// Returns the answer of a server that knows only a few fields.
+/// Returns the answer of a server that knows only a few fields. Its status never changes, so it opens no account.
 pub fn of_server(name: &str, mut fields: Value) -> Result<Answer> {
     fields["status"] = 1.into();
     Ok(Answer { defaults: json!({"permissions": {"/": ["*"]}}), ..of_hook(name, fields)? })

@@ -11344,6 +11344,12 @@ pub struct PreparePlanResponse {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Whether the cluster lists a source's records, and removes address list entries.
+    #[prost(bool, tag = "11")]
+    pub removes_entries: bool,
+    /// Whether the cluster keeps a directory from creating users whose rows wait.
+    #[prost(bool, tag = "12")]
+    pub holds_directories: bool,
 }
 /// A role, folder, group or address list entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11372,6 +11378,9 @@ pub struct ImportRecord {
     /// As in the record's verdict. A run then ignores `json`.
     #[prost(bytes = "vec", tag = "8")]
     pub narrowing: ::prost::alloc::vec::Vec<u8>,
+    /// The range of an address list entry that the source no longer has. A run removes it, and reads only `revision`.
+    #[prost(string, tag = "9")]
+    pub removed_range: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JudgeRowsRequest {
@@ -11392,6 +11401,9 @@ pub struct JudgeRowsRequest {
     /// The ftp_ascii of new users whose rows have none. If it is present, other users keep that of their last import.
     #[prost(string, optional, tag = "6")]
     pub ftp_ascii: ::core::option::Option<::prost::alloc::string::String>,
+    /// The directory that checks the users of `credentials`. A user that it has created must be disabled.
+    #[prost(string, tag = "7")]
+    pub directory: ::prost::alloc::string::String,
 }
 /// Nested message and enum types in `JudgeRowsRequest`.
 pub mod judge_rows_request {
@@ -11510,6 +11522,9 @@ pub struct RowVerdict {
     /// Whether the cluster has yet to record the row's created_at.
     #[prost(bool, tag = "13")]
     pub has_new_created_at: bool,
+    /// Whether the row takes over a user that its directory has created.
+    #[prost(bool, tag = "14")]
+    pub takes_over: bool,
 }
 /// Nested message and enum types in `RowVerdict`.
 pub mod row_verdict {
@@ -11577,6 +11592,15 @@ pub struct JudgeRowsResponse {
         ::prost::alloc::string::String,
         RevocationCheck,
     >,
+    /// Whether a row of `credentials` has no user, so that a directory could create one.
+    #[prost(bool, tag = "5")]
+    pub has_waiting_rows: bool,
+    /// The revision of each user that `directory` has created for a row of `credentials`, by name.
+    #[prost(btree_map = "string, uint64", tag = "6")]
+    pub to_disable: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListImportedRequest {
@@ -11587,6 +11611,9 @@ pub struct ListImportedRequest {
     /// Also lists the users that the directory with the source's name had added by this log index.
     #[prost(uint64, tag = "3")]
     pub added_by_index: u64,
+    /// Lists the source's roles, folders, groups and address list entries instead of its users.
+    #[prost(bool, tag = "4")]
+    pub records: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListImportedResponse {
@@ -11595,6 +11622,8 @@ pub struct ListImportedResponse {
     pub users: ::prost::alloc::vec::Vec<list_imported_response::Imported>,
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "3")]
+    pub records: ::prost::alloc::vec::Vec<list_imported_response::Record>,
 }
 /// Nested message and enum types in `ListImportedResponse`.
 pub mod list_imported_response {
@@ -11606,6 +11635,21 @@ pub mod list_imported_response {
         pub revision: u64,
         #[prost(bool, tag = "3")]
         pub edited_by_hand: bool,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Record {
+        /// As in ImportRecord.
+        #[prost(string, tag = "1")]
+        pub kind: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub name: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "3")]
+        pub revision: u64,
+        #[prost(bool, tag = "4")]
+        pub edited_by_hand: bool,
+        /// Whether it is an entry of the safe list.
+        #[prost(bool, tag = "5")]
+        pub is_safe: bool,
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11696,6 +11740,11 @@ pub struct AdvanceRunRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// For STEP_NOTE_DIRECTORY: the directory that checks the source's users, and whether a row has no user.
+    #[prost(string, tag = "9")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(bool, tag = "10")]
+    pub has_waiting_rows: bool,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -11742,6 +11791,8 @@ pub mod advance_run_request {
         NoteRows = 14,
         /// Like STEP_NOTE_ROWS, for source_columns.
         NoteColumns = 15,
+        /// Records `directory` and `has_waiting_rows`. It belongs to no run.
+        NoteDirectory = 16,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -11766,6 +11817,7 @@ pub mod advance_run_request {
                 Self::Follow => "STEP_FOLLOW",
                 Self::NoteRows => "STEP_NOTE_ROWS",
                 Self::NoteColumns => "STEP_NOTE_COLUMNS",
+                Self::NoteDirectory => "STEP_NOTE_DIRECTORY",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11787,6 +11839,7 @@ pub mod advance_run_request {
                 "STEP_FOLLOW" => Some(Self::Follow),
                 "STEP_NOTE_ROWS" => Some(Self::NoteRows),
                 "STEP_NOTE_COLUMNS" => Some(Self::NoteColumns),
+                "STEP_NOTE_DIRECTORY" => Some(Self::NoteDirectory),
                 _ => None,
             }
         }
@@ -11975,7 +12028,7 @@ pub mod imports_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "JudgeRows"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the enabled users that were imported from a source.
+        /// Lists the users of a source that neither it nor an admin without a role has disabled.
         pub async fn list_imported(
             &mut self,
             request: impl tonic::IntoRequest<super::ListImportedRequest>,
@@ -12106,7 +12159,7 @@ pub mod imports_server {
             tonic::Response<super::JudgeRowsResponse>,
             tonic::Status,
         >;
-        /// Lists the enabled users that were imported from a source.
+        /// Lists the users of a source that neither it nor an admin without a role has disabled.
         async fn list_imported(
             &self,
             request: tonic::Request<super::ListImportedRequest>,

@@ -50,6 +50,7 @@ mod root;
 mod rules;
 mod scope;
 mod ssh_clients;
+mod status;
 mod sweep;
 mod tenancy;
 mod tokens;

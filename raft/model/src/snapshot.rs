@@ -95,6 +95,9 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::record::portal::ScriptTokens>(),
     section::<crate::Setup>(),
     section::<crate::RecentDownloads>(),
+    section::<crate::Closure>(),
+    section::<crate::DirectoryShare>(),
+    section::<crate::SourceDirectory>(),
 ];
 
 /// An error in reading a snapshot.

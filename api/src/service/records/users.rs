@@ -98,12 +98,30 @@ impl Service {
         username: Username,
         spec: WithSecret<UserSpec>,
     ) -> Result<CreatedUser, ApiError> {
+        self.check_name_is_free_in_directories(caller, &username).await?;
         let created = self.store_new_user(caller, id, username, spec).await?;
         if super::dry_run::lacks_credential(&created.user) {
             let name = &created.user.username;
             request_context::warn(format!("user {name} has neither a password nor a key, so only sshd can admit it"));
         }
         Ok(created)
+    }
+
+    /// Keeps a tenant from taking the name of a person whom an LDAP server admits, and who has not logged in yet.
+    async fn check_name_is_free_in_directories(&self, caller: &Caller, username: &Username) -> Result<(), ApiError> {
+        caller.authorize(Verb::CreateUser)?;
+        let Some(core) = self.core.as_ref().filter(|_| caller.role.is_some()) else { return Ok(()) };
+
+        // Apply answers for a name that is taken, and for a repeated request.
+        if self.local_state().user(username).is_some() {
+            return Ok(());
+        }
+        for directory in self.directories_for(None).into_iter().filter(|directory| directory.has_entries()) {
+            if core.look_up(directory, username.as_str()).await.is_some_and(|finding| finding.entry.is_some()) {
+                return Err(ApiError::new(Code::AlreadyExists, format!("the name {username} is taken")));
+            }
+        }
+        Ok(())
     }
 
     /// Creates a user without the warning about credentials, which would crowd out a dump's other warnings.
@@ -269,6 +287,7 @@ impl Service {
         }
         if before.is_some_and(|before| before.password_hash != after.password_hash) {
             crate::service::activity::links::warn_of_own_access(state, after);
+            warn_of_import(state, after);
         }
         match before {
             Some(before) if before.own.is_some() => warn_of_overridden(&before.spec(), after),
@@ -290,6 +309,17 @@ impl Service {
                 directory.name()
             ));
         }
+    }
+}
+
+/// Warns that a round may undo a change of the password. A rehash at the source looks like a new password.
+fn warn_of_import(state: &State, user: &User) {
+    if state.origin(&user.username).is_some_and(|origin| state.merges_import(&origin.source, &user.username)) {
+        request_context::warn(
+            "password: if the user's source is still imported, change it there too, because any new hash there \
+             replaces this password, even one of the old password"
+                .into(),
+        );
     }
 }
 

@@ -12,6 +12,10 @@ pub struct DirectoryBounds {
     pub name: String,
     /// Whether the directory's users become ordinary users at their first login.
     pub new_users_only: bool,
+    /// The source whose rows must be imported before the directory creates users.
+    pub after_import: Option<Name>,
+    /// Whether the groups of an answer come from the section's mappings. A hook names all groups of a user.
+    pub has_mapped_groups: bool,
     /// The folder that holds the homes, or empty if there is none.
     pub home_below: String,
     pub stores: Vec<String>,

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
-use flotilla_model::level::DIRECTORY_LINKS;
+use flotilla_model::level::{DIRECTORY_LINKS, SEPARATE_SOURCES};
 use flotilla_model::{
-    AccountId, Command, CommandId, GroupSpec, HookCredentials, Rule, State, Status, User, UserSpec, Username, WallTime,
-    merge,
+    AccountId, Command, CommandId, GroupSpec, HookCredentials, MappedGroups, Rule, State, Status, User, UserSpec,
+    Username, WallTime, merge,
 };
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{DirectoryVerdict, Question};
@@ -44,6 +44,7 @@ pub(super) struct Round<'a> {
 /// What a valid answer asks the cluster to store.
 struct Proposal {
     given: UserSpec,
+    mapped: Option<MappedGroups>,
     filesystem: serde_json::Value,
     sealed: Option<Vec<u8>>,
     credentials: HookCredentials,
@@ -92,8 +93,8 @@ impl Round<'_> {
         if self.question.recheck.is_some() && self.user.is_none() {
             return Ok(self.bounds.refused("names a user who has no record"));
         }
-        let Proposal { given, filesystem, sealed, credentials } = self.proposal().await?;
-        let merged = self.user.map(|user| self.state.merge_answer(user, given.clone()));
+        let Proposal { given, mapped, filesystem, sealed, credentials } = self.proposal().await?;
+        let merged = self.user.map(|user| self.state.merge_answer(user, given.clone(), mapped.as_ref()));
         if let Some(field) = merged.as_ref().and_then(|merged| merged.unapplied.first()) {
             let why = format!(
                 "has revoked a right that an admin's edit retains ({field}): \
@@ -114,8 +115,12 @@ impl Round<'_> {
             return Ok(refused(why));
         }
         let (before, sealed) = (self.user.map(|user| user.spec()), sealed.filter(|_| merged.home == given.home));
-        self.bounds.check(self.service, before.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
+        let held = self.user.map(|user| self.with_imported_groups(user));
+        self.bounds.check(self.service, held.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
         self.check_undecided_groups()?;
+        if self.user.is_none() {
+            self.state.check_no_row_waits(&self.bounds.name, self.bounds.after_import.as_ref(), self.username())?;
+        }
         if self.user.is_none_or(|user| user.home != unsaved.home)
             && let Some(other) = other_tenant(self.state, &unsaved.home, unsaved.role.as_ref())
         {
@@ -124,7 +129,8 @@ impl Round<'_> {
         }
         let is_stored = sealed.is_none() && before.as_ref() == Some(&merged) && self.is_linked();
         let is_remembered = |user: &User| {
-            self.state.last_answer(user).is_some_and(|row| row.credentials == credentials && row.given == to_remember)
+            let last = self.state.last_answer(user).filter(|_| self.state.mapped_groups(user) == mapped.as_ref());
+            last.is_some_and(|row| row.credentials == credentials && row.given == to_remember)
         };
         let is_offer = matches!(self.question.credential, Credential::PublicKeyOffer(_));
         let user = match self.user {
@@ -135,9 +141,9 @@ impl Round<'_> {
             }
             _ if is_offer => unsaved,
             _ if self.question.is_trial => {
-                self.try_out(self.command(given, sealed, credentials)).await.map(|()| unsaved)?
+                self.try_out(self.command(given, mapped, sealed, credentials)).await.map(|()| unsaved)?
             }
-            _ => self.store(self.command(given, sealed, credentials), &merged).await?,
+            _ => self.store(self.command(given, mapped, sealed, credentials), &merged).await?,
         };
         Ok(refusal.as_ref().map_or(DirectoryVerdict::Accepted(user), refused))
     }
@@ -151,9 +157,9 @@ impl Round<'_> {
         }
 
         let closed = UserSpec { status: Status::Disabled, ..given };
-        let merged = self.state.merge_answer(user, closed.clone());
+        let merged = self.state.merge_answer(user, closed.clone(), None);
         if merged.unapplied.is_empty() {
-            self.store(self.command(closed, None, credentials), &merged.spec).await?;
+            self.store(self.command(closed, None, None, credentials), &merged.spec).await?;
         }
         Ok(())
     }
@@ -168,7 +174,36 @@ impl Round<'_> {
         let credentials = self.hook_credentials(&mut given.public_keys);
         let checked_by = if self.bounds.new_users_only { String::new() } else { self.bounds.name.clone() };
         given.rules.extend([Rule::CheckedBy(checked_by)]);
-        Ok(Proposal { given: self.stated(given), filesystem, sealed, credentials })
+        let mapped = self.mapped_groups(&given)?;
+        Ok(Proposal { given: self.stated(given), mapped, filesystem, sealed, credentials })
+    }
+
+    /// Returns the groups that a server gives in a completed answer. A hook has no groups of its own.
+    fn mapped_groups(&self, completed: &UserSpec) -> Result<Option<MappedGroups>, ApiError> {
+        if !self.bounds.has_mapped_groups || self.state.feature_level() < SEPARATE_SOURCES {
+            return Ok(None);
+        }
+
+        let has_mappings = !self.answer.fields["groups"].is_null();
+        let mut groups = if has_mappings { completed.groups.clone() } else { Vec::new() };
+        if let Some(user) = self.user {
+            groups = self.state.place_groups(user, groups).map_err(|fields| {
+                let why = format!(
+                    "the primary group cannot be that of this imported user, who would escape its {}: \
+                     restrict the user in its row",
+                    fields.join(", ")
+                );
+                ApiError::field("groups", why)
+            })?;
+        }
+        Ok(Some(MappedGroups { groups, has_mappings }))
+    }
+
+    /// Returns the user's own values, with all groups of its import. The directory's bounds do not apply to those.
+    fn with_imported_groups(&self, user: &User) -> UserSpec {
+        let mut spec = user.spec();
+        spec.groups.extend(self.state.imported_memberships(user));
+        spec
     }
 
     /// Returns what the directory itself says in a completed answer.
@@ -191,7 +226,9 @@ impl Round<'_> {
     async fn may_revoke(&self) -> bool {
         let Some(user) = self.user else { return true };
         match self.proposal().await {
-            Ok(proposal) => self.state.answer_revokes(user, proposal.given, WallTime(wall_ms())),
+            Ok(proposal) => {
+                self.state.answer_revokes(user, proposal.given, proposal.mapped.as_ref(), WallTime(wall_ms()))
+            }
             Err(error) => !matches!(error.code, Code::Unavailable),
         }
     }
@@ -243,12 +280,22 @@ impl Round<'_> {
         Arc::new(User::create(self.username().clone(), in_force, AccountId(0), 0, WallTime(wall_ms())))
     }
 
-    fn command(&self, spec: UserSpec, sealed: Option<Vec<u8>>, credentials: HookCredentials) -> Command {
+    fn command(
+        &self,
+        spec: UserSpec,
+        mapped: Option<MappedGroups>,
+        sealed: Option<Vec<u8>>,
+        credentials: HookCredentials,
+    ) -> Command {
         let (username, expected_revision) = (self.username().clone(), self.user.map(|user| user.revision));
         let answer = DirectoryAnswer { directory: self.bounds.name.clone(), username, expected_revision, spec, sealed };
         Command::Directory(if self.has_links() {
             let (entry, cases) = (self.answer.entry_id().map(String::from), name::cases(self.username()));
-            DirectoryCommand::Identified(Box::new(IdentifiedAnswer { answer, entry, cases, credentials }))
+            let identified = Box::new(IdentifiedAnswer { answer, entry, cases, credentials });
+            match mapped {
+                Some(mapped) => DirectoryCommand::Mapped(identified, mapped),
+                None => DirectoryCommand::Identified(identified),
+            }
         } else {
             DirectoryCommand::Answer(Box::new(answer))
         })

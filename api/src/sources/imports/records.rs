@@ -1,7 +1,7 @@
 //! Plans and stores the roles, folders, groups and address list entries of an import.
 
 use flotilla_model::command::{AdvanceRun, GroupChange, RunStep};
-use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS};
+use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, REMOVES_LIST_ENTRIES};
 use flotilla_model::{
     BanSpec, Cidr, Command, CommandOutput, FolderSpec, GroupSpec, ImportState, ImportedRecord, LogIndex, Name, NodeId,
     Phase, RecordKey, Refusal, Rule, State, WallTime,
@@ -150,9 +150,17 @@ impl Importer<'_> {
     ) -> Result<StepsOutcome, ApiError> {
         let mut outcome = StepsOutcome::default();
         for given in records {
-            let (step, record) = self.record_step(source, given)?;
-            let key = record.key();
-            match self.import_record(caller, source, run, step, record, given.revision).await? {
+            let (key, done) = if given.removed_range.is_empty() {
+                let (step, record) = self.record_step(source, given)?;
+                (record.key(), self.import_record(caller, source, run, step, record, given.revision).await?)
+            } else {
+                self.service.require_feature_level(REMOVES_LIST_ENTRIES, "the removal of an address list entry")?;
+                let range: Cidr =
+                    given.removed_range.parse().map_err(|error| ApiError::field("removed_range", error))?;
+                let step = RunStep::RemoveListEntry { range, revision: given.revision };
+                (RecordKey::ListEntry(range), self.propose_record(caller, source, run, step).await?)
+            };
+            match done {
                 Ok(unconfirmed) => outcome.unconfirmed.extend(unconfirmed),
                 Err(why) => return Ok(StepsOutcome { misfits: [(key.to_string(), why)].into(), ..outcome }),
             }
@@ -180,6 +188,16 @@ impl Importer<'_> {
         if let Err(error) = try_on_members(&state, &record, revision).await {
             return Ok(Err(error.message));
         }
+        self.propose_record(caller, source, run, step).await
+    }
+
+    async fn propose_record(
+        &self,
+        caller: &Caller,
+        source: &Name,
+        run: LogIndex,
+        step: RunStep,
+    ) -> Result<Result<Vec<NodeId>, String>, ApiError> {
         let advance = AdvanceRun { source: source.clone(), run, step };
         Ok(match self.propose(caller, Command::AdvanceRun(advance)).await?.reply {
             Ok(CommandOutput::Revoked { nodes, .. }) => {

@@ -67,6 +67,29 @@ impl Importer<'_> {
     }
 }
 
+/// Adds to `response` whether a directory could create a user for a row that is not imported, or has done so.
+pub(super) fn note_waiting_row(
+    round: &PlannedRound,
+    login: &str,
+    directory: &str,
+    response: &mut v1::JudgeRowsResponse,
+) {
+    let Ok(username) = name::username(login) else { return };
+    let state = &round.trial;
+
+    // A directory may spell the name in another case.
+    let mut users = name::case_variants(state, &username);
+    users.extend(state.user(&username));
+    response.has_waiting_rows |= users.is_empty() && state.origin(&username).is_none();
+
+    for user in users {
+        let is_created = state.may_take_over(&round.source, user) && user.rules.checked_by == directory;
+        if is_created && state.is_open_for_import(user) {
+            response.to_disable.insert(user.username.to_string(), user.revision);
+        }
+    }
+}
+
 /// Checks the user of a row, as if the row were imported.
 pub(super) fn check_imported(round: &PlannedRound, row: &ImportedUser, merges: bool) -> Option<v1::RevocationCheck> {
     let user = user_of_source(round, &row.username).filter(|_| round.trial.feature_level() >= IMPORT_REVOCATIONS)?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cluster::SubmitOutcome;
 use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep, UserSecrets};
-use flotilla_model::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
+use flotilla_model::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS, SEPARATE_SOURCES};
 use flotilla_model::{
     Command, CommandId, CommandOutput, ImportFailure, LogIndex, Name, NodeId, Refusal, Source, State, Username,
     WallTime,
@@ -154,6 +154,26 @@ impl Importer<'_> {
         }
 
         let step = RunStep::Follow { due_in_ms };
+        self.propose(caller, Command::AdvanceRun(AdvanceRun { source: source.clone(), run: 0, step })).await?.reply?;
+        Ok(())
+    }
+
+    /// Records which directory checks the source's users, and whether it must wait for rows.
+    pub(crate) async fn note_directory(
+        &self,
+        caller: &Caller,
+        source: &Name,
+        directory: String,
+        has_waiting_rows: bool,
+    ) -> Result<(), ApiError> {
+        let state = self.service.local_state();
+        let known = state.source_directory(source).map(|row| (row.directory.as_str(), row.has_waiting_rows));
+        let is_known = known.unwrap_or_default() == (directory.as_str(), has_waiting_rows);
+        if is_known || state.source(source).is_none() || state.feature_level() < SEPARATE_SOURCES {
+            return Ok(());
+        }
+
+        let step = RunStep::NoteDirectory { directory, has_waiting_rows };
         self.propose(caller, Command::AdvanceRun(AdvanceRun { source: source.clone(), run: 0, step })).await?.reply?;
         Ok(())
     }

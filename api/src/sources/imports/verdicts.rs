@@ -1,13 +1,13 @@
 //! Answers `JudgeRows`: what an import would do with each record and each user.
 
-use flotilla_model::{Name, PasswordDigest, PlannedRound, State, WallTime};
+use flotilla_model::{Name, PasswordDigest, PlannedRound, State, Username, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Row;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use serde_json::Value;
 
 use super::input::{bounded, plan_base};
-use super::revocations::check_imported;
+use super::revocations::{check_imported, note_waiting_row};
 use super::settle::settle_ascii;
 use super::{Importer, Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 use crate::clock::wall_ms;
@@ -43,6 +43,7 @@ impl Importer<'_> {
             tokio::task::consume_budget().await;
         }
         for row in bounded("credentials", request.credentials)? {
+            note_waiting_row(&round, &row.username, &request.directory, &mut response);
             self.add_revocation(&round, &marker, row, &mut response).await;
             tokio::task::consume_budget().await;
         }
@@ -100,7 +101,8 @@ impl Importer<'_> {
     ) -> Result<v1::RowVerdict, ApiError> {
         let PlannedRound { trial: state, source, .. } = round;
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
-        if !row.overwrite {
+        let takes_over = may_merge && !row.overwrite && is_taken_over(state, source, &json);
+        if !row.overwrite && !takes_over {
             self.refuse_new_exemption(state, &json)?;
         }
         let settled = self.settle_user(state, Some(source), &mut json);
@@ -119,13 +121,14 @@ impl Importer<'_> {
         }
 
         let is_adopted = is_adopted(state, source, username);
-        let merges = may_merge && !row.overwrite && !is_adopted && state.merges_import(source, username);
+        let merges = takes_over || may_merge && !row.overwrite && !is_adopted && state.merges_import(source, username);
         let (verdict, kept) = match merges {
             true => merge_verdict(state, source, &wanted)?,
             false => (verdict(state, source, &wanted, row.overwrite)?, None),
         };
         let adopted = state.user(username).filter(|_| is_adopted);
         let mut notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
+        notes.extend(note_on_directory(state, username, takes_over).filter(|_| merges));
         notes.extend(flaws_of_settings(username, &wanted.0.spec, self.service.storage_folders()));
         if matches!(verdict, Verdict::Create | Verdict::Change { .. })
             && let Some(user) = round.planned_user(&wanted.0, merges)
@@ -137,6 +140,7 @@ impl Importer<'_> {
             password_mark: wanted.0.password.map(Vec::from).unwrap_or_default(),
             adopted_hash: adopted.and_then(|user| user.password_hash.clone()).unwrap_or_default(),
             merges,
+            takes_over,
             has_new_created_at: state.row_created_at(username) != row.created_at,
             ..self.verdict_message(verdict, &row.user_json, is_rewritten, notes)?
         })
@@ -169,6 +173,28 @@ impl Importer<'_> {
 /// The name is included, so that two users with the same password get different marks.
 pub(super) fn mark(marker: &PasswordMarker, digest: &[u8], username: &str) -> PasswordDigest {
     marker(&[digest, username.as_bytes()].concat())
+}
+
+/// Returns whether the row's own directory has created its user.
+fn is_taken_over(state: &State, source: &Name, row: &Value) -> bool {
+    let username = flotilla_auth::name::username(row["username"].as_str().unwrap_or_default());
+    let Some(user) = username.ok().and_then(|username| state.user(&username)) else { return false };
+
+    state.may_take_over(source, user) && row["filters"]["checked_by"] == user.rules.checked_by.as_str()
+}
+
+/// Names a user who has had more access through its directory than its row gives.
+fn note_on_directory(state: &State, username: &Username, takes_over: bool) -> Option<String> {
+    let user = state.user(username)?;
+    let directory = &user.rules.checked_by;
+    if takes_over {
+        return Some(format!("directory {directory} has created this user without its row: check its history"));
+    }
+
+    let lost = Vec::from_iter(state.groups_lost_to_directory(user).iter().map(Name::to_string));
+    let note =
+        format!("a login through directory {directory} had removed the groups {}: check its history", lost.join(", "));
+    (!lost.is_empty()).then_some(note)
 }
 
 fn group_name(record: &v1::ImportRecord) -> Option<Name> {

@@ -26,7 +26,7 @@ use crate::progress::ProgressBar;
 
 const NEW: &[Verdict] = &[Verdict::Create];
 const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
-const WRITTEN: &[Verdict] = &[Verdict::Create, Verdict::Change];
+const WRITTEN: &[Verdict] = &[Verdict::Create, Verdict::Change, Verdict::Disable];
 const SUSPENSIONS: &[Verdict] = &[Verdict::Overdue, Verdict::Suspend, Verdict::Resume];
 /// The maximum number of records in one request. Each takes a log entry of its own.
 const RECORDS_PER_CALL: usize = 50;
@@ -76,7 +76,8 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
             match send_notes(plan, link, &mut last).await {
                 // A later run has overtaken the plan, and has brought its own notes.
                 Err(error) if error.exit_code() == CONFLICT.into() => {}
-                other => other?,
+                Err(error) => return Err(error),
+                Ok(()) => link.note_directory(&source, plan.summary.directory.as_ref()).await?,
             }
         }
         return Ok(Output::done(format!("{source}: the plan changes nothing")));
@@ -87,6 +88,8 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
     if run.phase() == Phase::Done {
         return Ok(report::run(link, &run, "this plan was applied before"));
     }
+    // The directory creates no user while the run is open.
+    link.note_directory(&run.name, plan.summary.directory.as_ref()).await?;
     if run.phase() == Phase::Staging {
         send_suspensions(plan, link, &mut run, Verdict::Suspend, Step::Suspend).await?;
         send_suspensions(plan, link, &mut run, Verdict::Overdue, Step::NoteOverdue).await?;
@@ -98,7 +101,12 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
     }
     send_notes(plan, link, &mut run).await?;
     link.advance(&mut run, Step::Finish, Vec::new()).await?;
-    let others = if records > 0 { format!("; {records} other records stored") } else { String::new() };
+    let removed = plan.summary.count_records(&[Verdict::Disable]);
+    let mut others =
+        if records > removed { format!("; {} other records stored", records - removed) } else { String::new() };
+    if removed > 0 {
+        others += &format!("; {removed} safe ranges removed");
+    }
     let suspended = if run.suspended > 0 { format!("; {} users are suspended", run.suspended) } else { String::new() };
     let done = format!("{} users created, {} changed{others}{suspended}", run.created, run.changed);
     if misfits.is_empty() {
@@ -249,13 +257,16 @@ async fn send_records(
     Ok(misfits)
 }
 
-fn planned_record(Entry { kind, user, depth_in_home, revision, merges, narrowing, .. }: Entry) -> v1::ImportRecord {
+fn planned_record(entry: Entry) -> v1::ImportRecord {
+    let Entry { kind, username, verdict, user, depth_in_home, revision, merges, narrowing, .. } = entry;
+    let removed = username.split_once(':').filter(|_| verdict == Verdict::Disable);
     v1::ImportRecord {
         kind: kind.map_or("", Kind::word).into(),
         json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
         depth_in_home: depth_in_home.unwrap_or_default(),
         overwrite: false,
         refused_name: String::new(),
+        removed_range: removed.map(|(_, range)| range.to_owned()).unwrap_or_default(),
         merges,
         narrowing,
         revision,

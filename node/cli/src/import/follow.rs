@@ -7,6 +7,7 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::import_source::Phase;
 use flotilla_sql_import::plan::{Plan, Verdict};
+use flotilla_sql_import::summary::Directory;
 
 use super::link::RetryingClient;
 use super::plan::Job;
@@ -55,6 +56,11 @@ async fn one_round(
                 skipped.push(format!("{label}: {}: {}", row.username, row.reason));
             }
         }
+        if let Some(directory) =
+            plan.summary.directory.as_ref().filter(|one| one.has_waiting_rows && !one.name.is_empty())
+        {
+            skipped.push(format!("directory {} creates no user while a row has none", directory.name));
+        }
         skipped.extend(notes(plan)?);
         anyhow::Ok(())
     };
@@ -95,6 +101,16 @@ pub(super) async fn end(link: &mut RetryingClient, source: &str) -> Result<Outpu
 
     link.expect_rounds(source, None).await?;
     link.report_round(source, None).await;
+
+    // An older node holds no directory back.
+    let request = v1::PreparePlanRequest { source: source.into() };
+    if link
+        .call(async |mut node| node.prepare_plan(request.clone()).await)
+        .await
+        .is_ok_and(|plan| plan.holds_directories)
+    {
+        link.note_directory(source, Some(&Directory::default())).await?;
+    }
     Ok(Output::done(format!("{source}: no further round is expected; its users stay as they are")))
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::imports_client::ImportsClient;
+use flotilla_sql_import::summary::Directory;
 use tonic::{Response, Status};
 
 use crate::Globals;
@@ -72,13 +73,27 @@ impl RetryingClient {
         (source, added_by_index): (&str, u64),
         mut visit: impl FnMut(v1::list_imported_response::Imported) -> anyhow::Result<()>,
     ) -> Result<(), CliError> {
-        let mut request = v1::ListImportedRequest { source: source.into(), page_token: String::new(), added_by_index };
+        let mut request = v1::ListImportedRequest { source: source.into(), added_by_index, ..Default::default() };
         loop {
             let page = self.call(async |mut node| node.list_imported(request.clone()).await).await?;
             page.users.into_iter().try_for_each(&mut visit)?;
             request.page_token = page.next_page_token;
             if request.page_token.is_empty() {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Returns the roles, folders, groups and address list entries that `source` has brought.
+    pub async fn records(&mut self, source: &str) -> Result<Vec<v1::list_imported_response::Record>, CliError> {
+        let mut request = v1::ListImportedRequest { source: source.into(), records: true, ..Default::default() };
+        let mut records = Vec::new();
+        loop {
+            let page = self.call(async |mut node| node.list_imported(request.clone()).await).await?;
+            records.extend(page.records);
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
+                return Ok(records);
             }
         }
     }
@@ -94,6 +109,20 @@ impl RetryingClient {
         let (source, step) = (source.to_owned(), Step::Report.into());
         let request = v1::AdvanceRunRequest { source, step, failure, ..Default::default() };
         let _ = self.call(async |mut node| node.advance_run(request.clone()).await).await;
+    }
+
+    /// Tells the cluster which directory checks the source's users, and whether it must wait for rows.
+    pub async fn note_directory(&mut self, source: &str, directory: Option<&Directory>) -> Result<(), CliError> {
+        let Some(Directory { name, has_waiting_rows }) = directory.cloned() else { return Ok(()) };
+
+        let request = v1::AdvanceRunRequest {
+            source: source.to_owned(),
+            step: Step::NoteDirectory.into(),
+            directory: name,
+            has_waiting_rows,
+            ..Default::default()
+        };
+        self.call(async |mut node| node.advance_run(request.clone()).await).await.map(drop)
     }
 
     /// Tells the cluster how often a source's rounds come, or that none will.

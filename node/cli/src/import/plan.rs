@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use flotilla_proto::admin::v1;
+use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Plan, PlanHeader, Writer, folder_of};
 use flotilla_sql_import::row::Row;
@@ -13,6 +14,7 @@ use flotilla_sql_import::survey::Survey;
 use flotilla_sql_import::{ClusterFacts, Layout, columns};
 use futures::{StreamExt, TryStreamExt};
 
+use super::deleted::AtSource;
 use super::doubts::Doubts;
 use super::link::{RetryingClient, batch};
 use super::missing;
@@ -82,6 +84,9 @@ impl Job<'_> {
             layout.hold.take(),
             Revocations::new(&base, &mapping, options, prepared.log_index, prepared.merges, prepared.revokes_rights),
         );
+        if prepared.holds_directories {
+            revocations.directory = mapping.directory().into();
+        }
         let has_lost_column = !layout.lost_columns.is_empty();
         let columns = columns::to_record(&layout);
         let columns = (prepared.revokes_rights && columns != earlier).then_some(columns);
@@ -92,11 +97,20 @@ impl Job<'_> {
         if !prepared.merges && mapping.ftp_ascii.is_some() {
             summary.notes.push("new users get no ASCII mode for FTP until all nodes are upgraded".into());
         }
+        let at_source = AtSource::of(&catalog, &mapping);
+        let has_lists = catalog.complete_kinds(&mapping).contains(&Kind::IpListEntry);
         let records = match prepared.takes_records {
             true => PlannedRecords::plan(link, &base, catalog, &master_key, options, prepared.revokes_rights).await?,
             false => PlannedRecords::unserved(),
         };
         records.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
+        if prepared.removes_entries {
+            let deleted = at_source.deletions(link.records(name).await?, &records.entries, options.missing);
+            deleted.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
+            summary.notes.extend(deleted.note);
+        } else if has_lists && base.follows != 0 {
+            summary.notes.push("safe ranges that the source has deleted stay until all nodes are upgraded".into());
+        }
         if options.every.is_some() {
             // Nobody reads a follower's plan, so a lost restriction fails its round even if no user is new.
             hold = hold.or_else(|| records.lost_lists());
@@ -135,6 +149,15 @@ impl Job<'_> {
                 .await?
                 .iter()
                 .try_for_each(|entry| file.add(entry, &mut summary))?;
+        }
+        for entry in revocations.of_created_users() {
+            file.add(&entry, &mut summary)?;
+        }
+        if prepared.holds_directories {
+            // A plan of only revocations leaves all new users out.
+            let has_waiting_rows =
+                revocations.has_waiting_rows || summary.held.is_some() || scope == Scope::Revocations;
+            summary.note_directory(&revocations.directory, has_waiting_rows);
         }
         let tally =
             missing::plan(link, as_of, &seen, &revocations, options, |entry| file.add(&entry, &mut summary)).await?;

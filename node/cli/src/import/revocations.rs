@@ -1,6 +1,6 @@
 //! Takes from a row that is not imported what revokes access: a closed account, a lost credential or a lost right.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flotilla_model::command::LostCredentials;
 use flotilla_proto::admin::v1;
@@ -57,6 +57,12 @@ pub(super) struct Revocations<'a> {
     /// The number of users who lose access because their row was replaced, or their status or password is unreadable.
     /// They count toward the `--disable-at-most` limit.
     pub in_doubt: u64,
+    /// The directory that checks the source's users, if the cluster can hold it back.
+    pub directory: String,
+    /// Whether a row that is not imported has no user.
+    pub has_waiting_rows: bool,
+    /// The revisions of the users that the directory has created for such rows.
+    created_by_directory: BTreeMap<String, u64>,
 }
 
 impl<'a> Revocations<'a> {
@@ -79,6 +85,9 @@ impl<'a> Revocations<'a> {
             enabled: None,
             pending: Vec::new(),
             in_doubt: 0,
+            directory: String::new(),
+            has_waiting_rows: false,
+            created_by_directory: BTreeMap::new(),
         }
     }
 
@@ -164,9 +173,12 @@ impl<'a> Revocations<'a> {
                 base: Some(self.base.clone()),
                 credentials: rows.iter().map(|row| row.message.clone()).collect(),
                 records: records.take_needed(&mut needed),
+                directory: self.directory.clone(),
                 ..Default::default()
             };
             let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
+            self.has_waiting_rows |= answer.has_waiting_rows;
+            self.created_by_directory.extend(answer.to_disable);
 
             for row in &rows {
                 // The rights of a closed account need not be known.
@@ -182,6 +194,19 @@ impl<'a> Revocations<'a> {
             }
         }
         Ok(entries)
+    }
+
+    /// Returns the entries that disable the users whom the directory has created for rows that are not imported.
+    pub fn of_created_users(&mut self) -> Vec<Entry> {
+        let reason =
+            format!("directory {} has created it, and its row is not imported: check its history", self.directory);
+
+        let mut entries = Vec::new();
+        for (username, revision) in std::mem::take(&mut self.created_by_directory) {
+            let entry = Entry::new(None, username, Verdict::Disable, reason.clone());
+            entries.push(Entry { revision, has_notes: true, ..entry });
+        }
+        entries
     }
 
     async fn take_enabled(&mut self, link: &mut RetryingClient, username: &str) -> Result<Option<u64>, CliError> {

@@ -56,7 +56,10 @@ async fn revocations(job: &Job<'_>, link: &mut RetryingClient) -> Result<Option<
     let plan = job.plan(link, Scope::Revocations).await?;
     let changes = [Verdict::Change, Verdict::Disable];
     let done = match plan.summary.count(&changes) + plan.summary.count_records(&changes) {
-        0 if !apply::changes_suspensions(&plan)? => None,
+        0 if !apply::changes_suspensions(&plan)? => {
+            link.note_directory(&job.name, plan.summary.directory.as_ref()).await?;
+            None
+        }
         _ => Some(apply::write(&plan, link).await?.notes.join("; ")),
     };
     // The file stays only while its run may be open.

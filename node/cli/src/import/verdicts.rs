@@ -48,6 +48,7 @@ pub(super) async fn fetch_verdicts(
         merges: true,
         credentials: Vec::new(),
         ftp_ascii,
+        directory: String::new(),
     };
     let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
     let checked = |row: Row| {
@@ -75,7 +76,8 @@ impl CheckedRow {
     /// [`flotilla_sql_import::columns`] finds the loss of such a column.
     pub fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
         let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
-        let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
+        let is_replaced = options.overwrites(&self.0.username) || self.1.takes_over;
+        let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !is_replaced) else {
             return Ok(());
         };
         Err(CliError::conflict(format!(

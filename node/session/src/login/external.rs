@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use flotilla_model::command::{CreateUser, UpdateUser};
 use flotilla_model::level::FILESYSTEMS;
-use flotilla_model::{Command, CommandId, Status, User, UserPatch};
+use flotilla_model::{Command, CommandId, Party, User, UserPatch};
 
 use super::verify::{Login, LoginVerdict};
 use crate::connection::Protocol;
@@ -26,7 +26,7 @@ impl Login<'_> {
         let mut directories = Vec::from_iter(self.core.directories());
         directories.retain(|one| user.as_ref().is_none_or(|user| one.directory.checks(user)));
         if let Some(user) = user.as_ref().filter(|user| !user.rules.checked_by.is_empty()) {
-            if self.is_disabled_by_admin(user) {
+            if self.is_closed_by_others(user) {
                 return verdict;
             }
             if directories.is_empty() {
@@ -106,8 +106,9 @@ impl Login<'_> {
         matches!(self.credential, Credential::PublicKeyOffer(_))
     }
 
-    fn is_disabled_by_admin(&self, user: &User) -> bool {
-        user.status == Status::Disabled && self.core.services.cluster.state().edited_fields(user).contains(&"status")
+    /// Returns whether no answer of the user's directory could open the account.
+    fn is_closed_by_others(&self, user: &User) -> bool {
+        self.core.services.cluster.state().closed_by(user).has_other_than(Party::Directory)
     }
 
     fn unless_forbidden(&self, user: Arc<User>) -> LoginVerdict {

@@ -50,7 +50,7 @@ fn authorize_and_apply(scope: &mut Scope<'_>, command: &TenantChange, inspection
         }
         UserChange::Delete(delete) => {
             let user = user_of_role(scope, role, &delete.username)?;
-            tenancy::status_lock::check_unlocked(scope.state, &user.username)?;
+            super::status::check_tenant_may_open(scope.state, &user)?;
             tenancy::check_removal(scope.state, &user, scope.wall)?;
             delete_user::apply(scope, delete)
         }
@@ -74,7 +74,7 @@ fn may_change(
     check_role_unchanged(role, spec.role.as_ref())?;
     check_nothing_granted(scope, Some(user), spec)?;
     if spec.status == Status::Enabled {
-        tenancy::status_lock::check_unlocked(scope.state, &user.username)?;
+        super::status::check_tenant_may_open(scope.state, user)?;
     }
     // Taking a group or a mount away may uncover a home or a mount that it has hidden.
     let merged = crate::merge::merge(&user.username, user.created_at, spec, |name| scope.state.group_spec(name))?;

@@ -20,6 +20,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     scope.remove::<crate::Suspension>(&username);
     scope.remove::<crate::record::tenancy::Authorship>(&username);
     scope.remove::<crate::record::tenancy::StatusLock>(&username);
+    scope.beside_budget(|scope| {
+        scope.remove::<crate::Closure>(&username);
+        scope.remove::<crate::DirectoryShare>(&username);
+    });
     scope.remove::<crate::RecentDownloads>(&username);
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);

@@ -2,12 +2,15 @@
 
 mod link;
 
-use super::{Scope, change_user, create_user, filesystem, replace_user, tenancy, validate};
-use crate::command::{CreateUser, DirectoryAnswer, DirectoryCommand, ReplaceUser, UserChange, WithFilesystem};
+use super::{Scope, change_user, create_user, filesystem, import, replace_user, status, tenancy, validate};
+use crate::command::{
+    CreateUser, DirectoryAnswer, DirectoryCommand, IdentifiedAnswer, ReplaceUser, UserChange, WithFilesystem,
+};
 use crate::event::EventKind;
-use crate::level::IMPORT_REVOCATIONS;
+use crate::level::{IMPORT_REVOCATIONS, SEPARATE_SOURCES};
 use crate::{
-    CommandOutput, DirectoryUser, HookCredentials, LogIndex, Name, Refusal, Reply, Status, UserSpec, Username,
+    CommandOutput, DirectoryShare, DirectoryUser, HookCredentials, LogIndex, MappedGroups, Name, Party, Refusal, Reply,
+    Status, User, UserSpec, Username,
 };
 
 /// The maximum length of a directory's name, of an entry's id and of a user's name in lowercase.
@@ -15,14 +18,10 @@ const MAX_NAME: usize = 512;
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &DirectoryCommand) -> Reply {
     match command {
-        DirectoryCommand::Answer(answer) => store(scope, answer, HookCredentials::default()),
+        DirectoryCommand::Answer(answer) => store(scope, answer, HookCredentials::default(), None),
         DirectoryCommand::Reset(username) => reset(scope, username),
-        DirectoryCommand::Identified(identified) => {
-            link::check(scope.state, identified)?;
-            let done = store(scope, &identified.answer, identified.credentials.clone())?;
-            link::answered(scope, identified);
-            Ok(done)
-        }
+        DirectoryCommand::Identified(identified) => store_linked(scope, identified, None),
+        DirectoryCommand::Mapped(identified, mapped) => store_linked(scope, identified, Some(mapped)),
         DirectoryCommand::Link(row) => link::replace(scope, row),
     }
 }
@@ -37,7 +36,10 @@ pub(super) fn bounds(command: &DirectoryCommand) -> Result<(), Refusal> {
     match command {
         DirectoryCommand::Answer(answer) => of_answer(answer),
         DirectoryCommand::Reset(_) => Ok(()),
-        DirectoryCommand::Identified(identified) => {
+        DirectoryCommand::Mapped(_, mapped) if mapped.groups.len() > validate::MAX_LIST => {
+            Err(validate::invalid("answer", "it has too many groups"))
+        }
+        DirectoryCommand::Identified(identified) | DirectoryCommand::Mapped(identified, _) => {
             let keys = identified.credentials.keys.as_ref().map_or(0, Vec::len);
             if identified.cases.len() > MAX_NAME || keys > validate::MAX_LIST {
                 return Err(validate::invalid("answer", "it has too many letters or keys"));
@@ -49,11 +51,28 @@ pub(super) fn bounds(command: &DirectoryCommand) -> Result<(), Refusal> {
     }
 }
 
-fn store(scope: &mut Scope<'_>, answer: &DirectoryAnswer, credentials: HookCredentials) -> Reply {
+fn store_linked(scope: &mut Scope<'_>, identified: &IdentifiedAnswer, mapped: Option<&MappedGroups>) -> Reply {
+    link::check(scope.state, identified)?;
+    let done = store(scope, &identified.answer, identified.credentials.clone(), mapped)?;
+    link::answered(scope, identified);
+    Ok(done)
+}
+
+fn store(
+    scope: &mut Scope<'_>,
+    answer: &DirectoryAnswer,
+    credentials: HookCredentials,
+    mapped: Option<&MappedGroups>,
+) -> Reply {
+    let has_created = scope.state.user(&answer.username).is_none_or(|user| scope.state.creator(user).is_some());
     let (done, given) = match answer.expected_revision {
         None => (create(scope, answer)?, answer.spec.clone()),
-        Some(revision) => update(scope, answer, revision)?,
+        Some(revision) => update(scope, answer, revision, mapped)?,
     };
+
+    if scope.state.feature_level() >= SEPARATE_SOURCES {
+        scope.put(DirectoryShare { username: answer.username.clone(), has_created, mapped: mapped.cloned() });
+    }
     remember(scope, &answer.username, &answer.directory, given, credentials).map(|()| done)
 }
 
@@ -65,6 +84,7 @@ fn create(scope: &mut Scope<'_>, answer: &DirectoryAnswer) -> Reply {
     if is_left_to_import && has_failed_import && scope.state.feature_level() >= IMPORT_REVOCATIONS {
         return Err(validate::invalid("username", "new users wait, because the last round of their import has failed"));
     }
+    scope.state.check_no_row_waits(&answer.directory, None, &answer.username)?;
 
     let create = CreateUser { username: answer.username.clone(), spec: answer.spec.clone() };
     match answer.sealed.clone() {
@@ -78,12 +98,14 @@ fn update(
     scope: &mut Scope<'_>,
     answer: &DirectoryAnswer,
     revision: LogIndex,
+    mapped: Option<&MappedGroups>,
 ) -> Result<(CommandOutput, UserSpec), Refusal> {
     let user = change_user::expect(scope, &answer.username, Some(revision))?;
     if user.rules.checked_by != answer.directory {
         return Err(Refusal::UserExists { username: answer.username.clone() });
     }
-    let merged = scope.state.merge_answer(&user, answer.spec.clone());
+    let merged = scope.state.merge_answer(&user, answer.spec.clone(), mapped);
+    let closed = scope.state.closed_after_answer(&user, answer.spec.status);
     let sealed = answer.sealed.clone().filter(|_| merged.spec.home == answer.spec.home);
     let username = answer.username.clone();
     let replace = ReplaceUser { username, expected_revision: None, spec: merged.spec, keep_password: false };
@@ -91,6 +113,12 @@ fn update(
         Some(sealed) => filesystem::apply(scope, &WithFilesystem { change: UserChange::Replace(replace), sealed }),
         None => replace_user::apply(scope, &replace),
     }?;
+
+    // A round replaces a user without edits as a whole, and would open the account.
+    if closed.has(Party::Directory) && scope.state.feature_level() >= SEPARATE_SOURCES {
+        import::before_edit(scope, &user);
+    }
+    status::set(scope, &user.username, closed);
     Ok((done, merged.given))
 }
 
@@ -106,16 +134,29 @@ fn reset(scope: &mut Scope<'_>, username: &Username) -> Reply {
         let event = EventKind::UserUpdated { username: username.clone(), changes };
         scope.event_with(event, user.role.as_ref(), Vec::new());
     }
+    if scope.state.feature_level() >= SEPARATE_SOURCES {
+        hand_over(scope, &user);
+    }
     let credentials = scope.state.last_answer(&user).map(|row| row.credentials.clone()).unwrap_or_default();
     remember(scope, username, &user.rules.checked_by, user.spec(), credentials)
         .map(|()| CommandOutput::Revision(scope.index))
 }
 
-/// Keeps the directory from enabling a user whom first it and then an admin have disabled.
-pub(super) fn keep_disabled(scope: &mut Scope<'_>, user: &crate::User) {
-    if let Some(mut row) = scope.state.last_answer(user).filter(|row| row.given.status == Status::Disabled).cloned() {
-        (row.given.status, row.unedited_revision) = (Status::Enabled, 0);
-        scope.put(row);
+/// Lets the directory open the account and remove the groups, as far as those are not an import's.
+fn hand_over(scope: &mut Scope<'_>, user: &User) {
+    let closed = scope.state.closed_by(user);
+    if closed.status() == Status::Disabled {
+        let is_closed_at_source = scope.state.last_row(user).is_some_and(|row| row.status == Status::Disabled);
+        let by_import = if is_closed_at_source { Status::Disabled } else { Status::Enabled };
+
+        let by = crate::ClosedBy::default().after(Party::Import, by_import).after(Party::Directory, Status::Disabled);
+        status::set(scope, &user.username, by);
+    }
+
+    let has_created = scope.state.creator(user).is_some();
+    let mapped = scope.state.mapped_groups_after_reset(user);
+    if mapped.is_some() || !has_created {
+        scope.put(DirectoryShare { username: user.username.clone(), has_created, mapped });
     }
 }
 

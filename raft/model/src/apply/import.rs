@@ -12,6 +12,7 @@ mod change;
 mod edits;
 mod groups;
 mod identity;
+mod memberships;
 mod merge;
 mod narrower;
 mod preview;
@@ -21,12 +22,14 @@ mod round;
 mod secret;
 mod stage;
 mod suspension;
+mod takeover;
 mod undo;
 mod undo_records;
+mod waiting;
 
 use std::collections::BTreeMap;
 
-pub(super) use self::edits::{before_edit, keep_disabled};
+pub(super) use self::edits::before_edit;
 pub(super) use self::groups::before_group_change;
 pub(super) use self::identity::forget_row;
 pub use self::merge::MergePreview;
@@ -92,6 +95,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     scope.remove::<ImportFailure>(&name);
     scope.remove::<FollowedSource>(&name);
     scope.beside_budget(|scope| scope.remove::<SourceColumns>(&name));
+    scope.beside_budget(|scope| scope.remove::<crate::SourceDirectory>(&name));
     Ok(())
 }
 
@@ -105,7 +109,8 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     let overtaken = || ImportRefusal::Overtaken { name: command.source.clone() };
     let is_meant = |row: &Source| {
         let run = if command.step.is_note() { row.effective_run() } else { row.run };
-        run == command.run || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. })
+        run == command.run
+            || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. } | RunStep::NoteDirectory { .. })
     };
     let row = scope.get::<Source>(&command.source).filter(|row| is_meant(row)).ok_or_else(overtaken)?;
     let source = Source::clone(&row);
@@ -114,6 +119,9 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         (_, RunStep::Follow { due_in_ms }) => Ok(expect_round(scope, source.name, *due_in_ms)),
         (_, RunStep::NoteRows(rows)) => identity::note(scope, &source.name, rows),
         (_, RunStep::NoteColumns(columns)) => note_columns(scope, source.name, columns),
+        (_, RunStep::NoteDirectory { directory, has_waiting_rows }) => {
+            waiting::note(scope, source.name, directory, *has_waiting_rows)
+        }
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
         (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),
         (Phase::Staging, RunStep::Stage(users)) => {
@@ -123,6 +131,9 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             stage::users(scope, source, users.iter().map(|(user, secrets)| (user, secrets)))
         }
         (Phase::Staging, RunStep::Record { record, revision }) => record::import(scope, &source, record, *revision),
+        (Phase::Staging, RunStep::RemoveListEntry { range, revision }) => {
+            record::remove_list_entry(scope, &source, *range, *revision)
+        }
         (Phase::Staging, RunStep::ChangeGroup { change, revision }) => {
             groups::change(scope, &source, change, *revision)
         }
@@ -161,7 +172,7 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             store_and_report(scope, Source { phase: Phase::Done, ..source }, RunTransition::Finished)
         }
         (Phase::Changing, RunStep::Record { .. } | RunStep::Stage(_) | RunStep::StageWith(_) | RunStep::Show)
-        | (Phase::Changing, RunStep::ChangeGroup { .. } | RunStep::Suspend { .. })
+        | (Phase::Changing, RunStep::ChangeGroup { .. } | RunStep::Suspend { .. } | RunStep::RemoveListEntry { .. })
         | (Phase::Done, _) => Ok(CommandOutput::Nothing),
     }
 }

@@ -9,7 +9,6 @@ mod overlaps;
 mod portal_grants;
 mod reach;
 mod revocations;
-pub(super) mod status_lock;
 
 pub(super) use authorship::{confirm_home, record};
 pub(super) use ceilings::{check_counters, check_removal};

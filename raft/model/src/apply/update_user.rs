@@ -11,9 +11,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     command.patch.clone().apply(&mut spec);
     let done = change_user::apply(scope, &before, spec)?;
     if command.patch == (UserPatch { status: Some(Status::Disabled), ..UserPatch::default() }) {
-        super::directory::keep_disabled(scope, &before);
-        super::import::keep_disabled(scope, &before);
-        super::tenancy::status_lock::keep_disabled(scope, &before);
+        super::status::disabled_on_purpose(scope, &before);
     }
     if command.patch == (UserPatch { status: Some(Status::Enabled), ..UserPatch::default() }) {
         super::import::user_enabled(scope, &command.username);

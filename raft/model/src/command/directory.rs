@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DirectoryLink, HookCredentials, LogIndex, UserSpec, Username};
+use crate::{DirectoryLink, HookCredentials, LogIndex, MappedGroups, UserSpec, Username};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DirectoryCommand {
@@ -12,6 +12,8 @@ pub enum DirectoryCommand {
     Identified(Box<IdentifiedAnswer>),
     /// Gives a name to another entry. An empty `entry` removes the link.
     Link(DirectoryLink),
+    /// The answer of an LDAP server or of Tahoe's account server. Only the groups in it are its own.
+    Mapped(Box<IdentifiedAnswer>, MappedGroups),
 }
 
 /// Creates a user, or updates the fields that no admin has edited.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{GroupSpec, ImportedRecord, LogIndex, Name, NewSecret, PasswordDigest, UserSpec, Username};
+use crate::{Cidr, GroupSpec, ImportedRecord, LogIndex, Name, NewSecret, PasswordDigest, UserSpec, Username};
 
 /// The maximum number of users in one [`RunStep::Stage`]. Each touches 24 rows.
 pub const MAX_STAGED_USERS: usize = 80;
@@ -112,6 +112,16 @@ pub enum RunStep {
     NoteRows(Vec<(Username, u64)>),
     /// Records the source's [`crate::SourceColumns`]. It may follow the end of the run in effect.
     NoteColumns(BTreeMap<String, String>),
+    /// Like [`RunStep::Record`], but removes a list entry that the source has brought and no longer has.
+    RemoveListEntry {
+        range: Cidr,
+        revision: LogIndex,
+    },
+    /// Records the source's [`crate::SourceDirectory`]. It belongs to no run.
+    NoteDirectory {
+        directory: String,
+        has_waiting_rows: bool,
+    },
 }
 
 /// A group as its source has it.

@@ -48,6 +48,12 @@ impl Command {
             Command::Directory(super::DirectoryCommand::Identified(_) | super::DirectoryCommand::Link(_)) => {
                 Some((crate::level::DIRECTORY_LINKS, "a link to a directory's entry"))
             }
+            Command::Directory(super::DirectoryCommand::Mapped(..)) => {
+                Some((crate::level::SEPARATE_SOURCES, "a directory's own groups"))
+            }
+            Command::AdvanceRun(advance) if matches!(advance.step, super::RunStep::NoteDirectory { .. }) => {
+                Some((crate::level::SEPARATE_SOURCES, "this step of an import"))
+            }
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),
             Command::Login(_) => Some((crate::level::ACCOUNTS, "a one-time code or an SSH authority")),
             Command::Rules(_) => Some((crate::level::ACCOUNTS, "a transfer quota or retention")),

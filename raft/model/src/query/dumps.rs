@@ -34,6 +34,7 @@ impl State {
             authorships,
             reserved_names,
             status_locks,
+            closures,
             transfer_usages,
             uploads,
             moves,
@@ -58,6 +59,9 @@ impl State {
             followed_sources: _,
             row_identities: _,
             source_columns: _,
+            source_directories: _,
+            // This belongs to `directory_users`.
+            directory_shares: _,
             // `NEVER_DUMPED` names these.
             portal_users: _,
             script_tokens: _,
@@ -105,6 +109,10 @@ impl State {
             (authorships.len(), "records of whether a tenant or an operator chose a user's home and rights"),
             (reserved_names.len(), "user names that are reserved for a role"),
             (status_locks.len(), "records that an operator, and not a tenant, has disabled a user"),
+            (
+                closures.rows().filter(|row| !row.by.has(crate::Party::Admin)).count(),
+                "records that a tenant, an import or a directory has disabled a user: only an admin can then enable it",
+            ),
             (transfer_usages.len(), "counters of transfer quotas"),
             (uploads.len(), "accounts with unfinished uploads: clients send them again"),
             (moves.len(), "moves of homes"),

@@ -61,6 +61,14 @@ impl State {
         self.record_origins.rows().filter(|origin| origin.source == *source).count()
     }
 
+    /// Returns the last import of each record other than a user, in order, starting after `after` if given.
+    pub fn record_origins_after(
+        &self,
+        after: Option<crate::RecordKey>,
+    ) -> impl Iterator<Item = &Arc<crate::RecordOrigin>> {
+        self.record_origins.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+    }
+
     /// Returns whether the source's last run created or changed this record.
     pub fn has_written_record(&self, source: &Source, key: &crate::RecordKey) -> bool {
         self.record_origins.get(key).is_some_and(|origin| origin.run == source.run && origin.source == source.name)
@@ -69,7 +77,8 @@ impl State {
     /// Returns whether the directory with the source's name has added the user, and left its later changes to imports.
     pub fn awaits_import(&self, source: &Name, user: &crate::User) -> bool {
         let is_imported = self.origin(&user.username).is_some_and(|origin| origin.revision == user.revision);
-        !is_imported && user.rules.checked_by.is_empty() && self.given_by(user) == Some(source.as_str())
+        let is_added = user.rules.checked_by.is_empty() && self.given_by(user) == Some(source.as_str());
+        !is_imported && is_added && !self.closed_by(user).has_admin_or_tenant()
     }
 
     pub fn awaiting_import<'a>(&'a self, source: &'a Name) -> impl Iterator<Item = &'a Arc<crate::User>> {

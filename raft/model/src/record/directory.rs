@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::extensible::extensible;
+use crate::level::SEPARATE_SOURCES;
 use crate::record::session::key_text;
-use crate::{Filters, KeyFingerprint, LogIndex, State, Status, User, UserSpec, Username};
+use crate::{ClosedBy, Filters, KeyFingerprint, LogIndex, MemberOf, Party, State, Status, User, UserSpec, Username};
 
 /// A user as a directory gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +29,24 @@ pub struct HookCredentials {
     pub keys: Option<Vec<KeyFingerprint>>,
     /// Whether the user's password came from the hook.
     pub has_password: bool,
+}
+
+/// What a directory itself has contributed to a user. [`DirectoryUser::given`] also has values that it only found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DirectoryShare {
+    pub username: Username,
+    /// Whether a login has created the user, and no admin.
+    pub has_created: bool,
+    /// `None` for a hook, whose answer is the whole list of the user's groups.
+    pub mapped: Option<MappedGroups>,
+}
+
+/// The groups that an LDAP server or Tahoe's account server gives to a user.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MappedGroups {
+    pub groups: Vec<MemberOf>,
+    /// Whether the directory's section names any group.
+    pub has_mappings: bool,
 }
 
 /// The result of merging a directory's answer into a user.
@@ -87,11 +106,40 @@ fn api_name(field: &'static str) -> &'static str {
 
 impl State {
     /// Gives the values of `answer` to those fields of `user` that no admin has edited. A key or a right that the
-    /// directory has revoked leaves an edited field too.
-    pub fn merge_answer(&self, user: &User, answer: UserSpec) -> MergedAnswer {
+    /// directory has revoked leaves an edited field too. `mapped` takes the place of the answer's groups.
+    pub fn merge_answer(&self, user: &User, mut answer: UserSpec, mapped: Option<&MappedGroups>) -> MergedAnswer {
         // Without an earlier answer, only disabling counts as an edit.
         let assumed = || UserSpec { status: Status::Enabled, ..user.spec() };
-        let last = self.last_answer(user).map_or_else(assumed, |row| row.given.clone());
+        let mut last = self.last_answer(user).map_or_else(assumed, |row| row.given.clone());
+        if let Some(mapped) = mapped {
+            (last.groups, answer.groups) = self.groups_around_answer(user, mapped);
+        }
+        if self.feature_level() < SEPARATE_SOURCES {
+            return self.merge_fields(user, last, answer);
+        }
+
+        // The status is decided here, so the merge must take it for a field without edits.
+        let stated = answer.status;
+        last.status = self.closed_by(user).status();
+        answer.status = self.closed_after_answer(user, stated).status();
+
+        let mut merged = self.merge_fields(user, last, answer);
+        merged.given.status = stated;
+        merged
+    }
+
+    /// Returns the status in the directory's last answer.
+    fn answered_status(&self, user: &User) -> Status {
+        self.last_answer(user).map_or(Status::Enabled, |row| row.given.status)
+    }
+
+    /// Only a new status counts. So an admin's enabling holds, and a server without a status changes none.
+    pub(crate) fn closed_after_answer(&self, user: &User, stated: Status) -> ClosedBy {
+        let closed = self.closed_by(user);
+        if stated == self.answered_status(user) { closed } else { closed.after(Party::Directory, stated) }
+    }
+
+    fn merge_fields(&self, user: &User, last: UserSpec, answer: UserSpec) -> MergedAnswer {
         let has = |spec: &UserSpec, line: &str| spec.public_keys.iter().any(|other| key_text(other) == key_text(line));
         let revoked = Vec::from_iter(last.public_keys.iter().filter(|line| !has(&answer, line)).cloned());
         let mut merged = if self.feature_level() >= crate::level::IMPORT_REVOCATIONS {
@@ -128,10 +176,24 @@ impl State {
 
     /// Returns the fields of a directory's user that keep an admin's value.
     pub fn edited_fields(&self, user: &User) -> Vec<&'static str> {
-        let is_plain = user.status == Status::Enabled && self.last_answer(user).is_none();
-        if is_plain || self.given_by(user).is_some() {
-            return Vec::new();
+        if self.feature_level() < SEPARATE_SOURCES {
+            let is_plain = user.status == Status::Enabled && self.last_answer(user).is_none();
+            if is_plain || self.given_by(user).is_some() {
+                return Vec::new();
+            }
+            return self.merge_answer(user, user.spec(), None).edited;
         }
-        self.merge_answer(user, user.spec()).edited
+
+        let closed = self.closed_by(user);
+        let is_opened = closed.status() == Status::Enabled && self.answered_status(user) == Status::Disabled;
+
+        let mut edited = Vec::new();
+        if is_opened || closed.has_admin_or_tenant() {
+            edited.push("status");
+        }
+        if self.last_answer(user).is_some() && self.given_by(user).is_none() {
+            edited.extend(self.merge_answer(user, user.spec(), self.mapped_groups(user)).edited);
+        }
+        edited
     }
 }

@@ -45,6 +45,13 @@ pub struct RecordOrigin {
     pub made_by_hand: Option<ImportedRecord>,
 }
 
+impl RecordOrigin {
+    /// Returns whether the run has removed the record. The origin then serves only an undo.
+    pub(crate) fn is_removal(&self) -> bool {
+        self.revision == 0 && self.before.is_some()
+    }
+}
+
 impl RecordKey {
     /// Returns the name of the secret for the record's own store.
     pub(crate) fn secret_name(&self) -> Option<String> {

@@ -164,6 +164,16 @@ pub struct FollowedSource {
     pub due_at: u64,
 }
 
+/// What a source's last round means for the directory that checks its users.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceDirectory {
+    pub source: Name,
+    /// The round's `--checked-by`. It may be empty.
+    pub directory: String,
+    /// Whether the source has a row for which the cluster has no user.
+    pub has_waiting_rows: bool,
+}
+
 /// What tells the row of an imported user from a later row of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowIdentity {

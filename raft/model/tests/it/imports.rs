@@ -3,6 +3,7 @@
 mod edits;
 mod memory;
 mod records;
+mod sources;
 mod tenants;
 
 use flotilla_model::command::*;

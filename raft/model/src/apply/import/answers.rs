@@ -4,7 +4,7 @@ use super::rights::{Rights, retained};
 use crate::apply::narrowing;
 use crate::level::IMPORT_REVOCATIONS;
 use crate::merge::merge;
-use crate::{MergedAnswer, Rule, State, Status, User, UserSpec, WallTime};
+use crate::{MappedGroups, MergedAnswer, Rule, State, Status, User, UserSpec, WallTime};
 
 impl State {
     /// Returns the answer with the directory's last value in each right that only repeats the stored user.
@@ -20,9 +20,9 @@ impl State {
     }
 
     /// Returns whether the user would lose a right or a credential if the answer were stored.
-    pub fn answer_revokes(&self, user: &User, answer: UserSpec, wall: WallTime) -> bool {
+    pub fn answer_revokes(&self, user: &User, answer: UserSpec, mapped: Option<&MappedGroups>, wall: WallTime) -> bool {
         let before = self.with_inherited(user, user.spec());
-        let after = self.with_inherited(user, self.merge_answer(user, answer).spec);
+        let after = self.with_inherited(user, self.merge_answer(user, answer, mapped).spec);
         if !retained(&before, &before, &after).is_empty() {
             return true;
         }
@@ -62,7 +62,7 @@ impl State {
     }
 
     /// Returns the values in force, or `own` if its groups do not fit. Apply refuses to store such values.
-    fn with_inherited(&self, user: &User, own: UserSpec) -> UserSpec {
+    pub(super) fn with_inherited(&self, user: &User, own: UserSpec) -> UserSpec {
         merge(&user.username, user.created_at, &own, |name| self.group_spec(name)).unwrap_or(own)
     }
 }

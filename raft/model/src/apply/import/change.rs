@@ -4,11 +4,11 @@ use super::merge::has_key;
 use super::preview::spec_to_store;
 use super::round::narrowed;
 use super::{edits, secret};
-use crate::apply::{Scope, change_user, validate};
+use crate::apply::{Scope, change_user, status, validate};
 use crate::command::{ImportedUser, LostCredentials, UserSecrets};
-use crate::level::{ACCOUNTS, IMPORT_REVOCATIONS, KEEPS_EDITS, KEEPS_TAKEN_OVER};
+use crate::level::{ACCOUNTS, IMPORT_REVOCATIONS, KEEPS_EDITS, KEEPS_TAKEN_OVER, SEPARATE_SOURCES};
 use crate::{
-    CommandOutput, ImportState, ImportedValues, LogIndex, Origin, Reply, SealedSecret, Source, State, Status,
+    CommandOutput, ImportState, ImportedValues, LogIndex, Origin, Party, Reply, SealedSecret, Source, State, Status,
     UndoRecord, User, UserSpec, Username,
 };
 
@@ -33,8 +33,14 @@ pub(super) fn user(
     secret::check(scope, username, secrets)?;
     let secret_name = SealedSecret::name_for(username);
     let former_secret = secret::read(scope, &secret_name);
+    let has_other_groups = spec.groups != wanted.spec.groups;
     let done = change_user::apply(scope, &user, spec)?;
+    status::replace(scope, username, Party::Import, wanted.spec.status);
     let last_values = scope.remove::<ImportedValues>(username);
+    if has_other_groups {
+        let given = UserSpec { password_hash: None, ..wanted.spec.clone() };
+        scope.put(ImportedValues { username: username.clone(), given });
+    }
     secret::save(scope, &secret_name, former_secret.as_deref(), &standing);
     secret::replace(scope, username, secrets);
     let (created, password) =
@@ -73,20 +79,48 @@ fn taken_over(state: &State, user: &User, standing: &ImportState, keeps_password
 }
 
 pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username, revision: LogIndex) -> Reply {
-    let spec = UserSpec { status: Status::Disabled, ..change_user::expect(scope, username, None)?.spec() };
+    let stored = change_user::expect(scope, username, None)?;
+    if scope.state.may_take_over(&source.name, &stored) {
+        return disable_created(scope, source, &stored, revision);
+    }
+
+    let spec = UserSpec { status: Status::Disabled, ..stored.spec() };
     let state = &scope.state;
     let is_edited =
         state.feature_level() >= KEEPS_EDITS && state.import_state(&source.name, username) == ImportState::EditedByHand;
     if let Some(origin) = state.origin(username).filter(|origin| is_edited && origin.run != source.run).cloned() {
         let user = change_user::expect(scope, username, Some(revision))?;
-        let last = scope.get::<ImportedValues>(username).filter(|_| user.spec().status == Status::Enabled);
+        let closed = scope.state.closed_by(&user).after(Party::Import, Status::Disabled);
+
+        // Earlier levels know an admin's disabling only by the source's last status.
+        let is_recorded = user.spec().status == Status::Enabled || scope.state.feature_level() >= SEPARATE_SOURCES;
+        let last = scope.get::<ImportedValues>(username).filter(|_| is_recorded);
         let given = last.map(|row| UserSpec { status: Status::Disabled, ..row.given.clone() });
-        return edits::write(scope, source, &user, spec, given, origin.password);
+
+        let done = edits::write(scope, source, &user, spec, given, origin.password)?;
+        status::set(scope, username, closed);
+        return Ok(done);
     }
     // A user that the source's directory has added has no digest yet. Zeros match no password.
     let unknown = (spec.password_hash.is_some() && state.feature_level() >= ACCOUNTS).then_some([0; 16]);
     let password = state.origin(username).map_or(unknown, |origin| origin.password);
     user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision, UserSecrets::NONE)
+}
+
+/// Disables a user that a directory has created for a refused row. It stays the directory's until the row is imported.
+fn disable_created(scope: &mut Scope<'_>, mut source: Source, user: &User, revision: LogIndex) -> Reply {
+    let closed = scope.state.closed_by(user);
+    if closed.has(Party::Import) {
+        return Ok(CommandOutput::Nothing);
+    }
+
+    change_user::expect(scope, &user.username, Some(revision))?;
+    let done = change_user::apply(scope, user, UserSpec { status: Status::Disabled, ..user.spec() })?;
+    status::set(scope, &user.username, closed.after(Party::Import, Status::Disabled));
+
+    source.counts.changed += 1;
+    scope.put(source);
+    Ok(done)
 }
 
 pub(super) fn revoke(
@@ -105,7 +139,7 @@ pub(super) fn revoke(
         return Err(validate::invalid("username", "it is no user of this source"));
     }
     let last = scope.state.imported_spec(&before);
-    let without = |mut spec: UserSpec| {
+    let without = |mut spec: UserSpec, row: Option<&UserSpec>| {
         spec.public_keys.retain(|line| !has_key(&revoked.keys, line));
         spec.password_hash.take_if(|_| revoked.password);
         match row {
@@ -113,11 +147,13 @@ pub(super) fn revoke(
             None => spec,
         }
     };
-    let spec = without(before.spec());
     let password = scope.state.origin(username).and_then(|origin| origin.password).filter(|_| !revoked.password);
     if scope.state.import_state(&source.name, username) == ImportState::EditedByHand {
-        let given = scope.get::<ImportedValues>(username).map(|row| without(row.given.clone()));
+        let shared = row.map(|row| scope.state.with_shared_groups(&before, row));
+        let spec = without(before.spec(), shared.as_ref());
+        let given = scope.get::<ImportedValues>(username).map(|last| without(last.given.clone(), row));
         return edits::write(scope, source, &before, spec, given, password);
     }
+    let spec = without(before.spec(), row);
     user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision, UserSecrets::NONE)
 }

@@ -2,12 +2,12 @@
 
 use super::merge::{Merged, merged};
 use super::secret;
-use crate::apply::{Scope, change_user, tenancy, validate};
+use crate::apply::{Scope, change_user, status, tenancy, validate};
 use crate::command::{ImportedUser, UserSecrets};
-use crate::level::MERGES_IMPORTS;
+use crate::level::{MERGES_IMPORTS, SEPARATE_SOURCES};
 use crate::{
-    CommandOutput, DirectoryUser, ImportedValues, LogIndex, MergedAnswer, Origin, PasswordDigest, Reply, Source,
-    Status, User, UserSpec, Username,
+    CommandOutput, DirectoryUser, ImportedValues, LogIndex, MergedAnswer, Origin, PasswordDigest, Reply, Source, User,
+    UserSpec, Username,
 };
 
 /// Stores the values of a user who is about to change, if they are still those of the last import.
@@ -16,15 +16,6 @@ pub(in crate::apply) fn before_edit(scope: &mut Scope<'_>, user: &User) {
     let is_stored = scope.state.imported_values.get(&user.username).is_some();
     if is_in_step && !is_stored && scope.state.feature_level() >= MERGES_IMPORTS {
         let given = UserSpec { password_hash: None, ..user.spec() };
-        scope.put(ImportedValues { username: user.username.clone(), given });
-    }
-}
-
-/// Keeps the source from enabling a user whom first it and then an admin have disabled.
-pub(in crate::apply) fn keep_disabled(scope: &mut Scope<'_>, user: &User) {
-    before_edit(scope, user);
-    if let Some(row) = scope.get::<ImportedValues>(&user.username).filter(|row| row.given.status == Status::Disabled) {
-        let given = UserSpec { status: Status::Enabled, ..row.given.clone() };
         scope.put(ImportedValues { username: user.username.clone(), given });
     }
 }
@@ -59,10 +50,10 @@ pub(super) fn merge(
         return Ok(CommandOutput::Nothing);
     }
     let user = change_user::expect(scope, username, Some(revision))?;
-    if !scope.state.merges_import(&source.name, username) {
+    if !scope.state.merges_import(&source.name, username) && !scope.state.may_take_over(&source.name, &user) {
         return Err(validate::invalid("username", "it is no edited user of this source"));
     }
-    let Merged { spec, given, has_new_password } = merged(scope.state, &user, wanted, scope.wall);
+    let Merged { spec, given, has_new_password, closed } = merged(scope.state, &user, wanted, scope.wall);
     if has_new_password && wanted.password.is_some() != spec.password_hash.is_some() {
         return Err(validate::invalid("password", "a new one needs its hash and its mark"));
     }
@@ -71,6 +62,7 @@ pub(super) fn merge(
     let secrets = UserSecrets { filesystem, totp: secrets.totp.clone() };
     secret::check(scope, username, &secrets)?;
     let done = write(scope, source, &user, spec, Some(given), wanted.password)?;
+    status::set(scope, username, closed);
     secret::replace(scope, username, &secrets);
     Ok(done)
 }
@@ -85,18 +77,38 @@ pub(super) fn write(
     password: Option<PasswordDigest>,
 ) -> Reply {
     let username = &user.username;
-    let origin = scope.get::<Origin>(username).ok_or_else(|| validate::invalid("username", "it was not imported"))?;
+    let origin = if scope.state.may_take_over(&source.name, user) {
+        let source = source.name.clone();
+        Origin { username: username.clone(), source, run: 0, created: 0, revision: 0, password: None, before: None }
+    } else {
+        scope
+            .state
+            .origin(username)
+            .map(|row| Origin::clone(row))
+            .ok_or_else(|| validate::invalid("username", "it was not imported"))?
+    };
     let last_answer = scope.state.last_answer(user).filter(|_| scope.state.feature_level() >= MERGES_IMPORTS).cloned();
+    let lost = scope.state.groups_lost_to_directory(user);
     let done = change_user::apply(scope, user, spec.clone())?;
     if let Some(row) = last_answer {
         // The user's directory must not take this change for an edit, which would stop its own.
-        let given = MergedAnswer::new(row.given.clone(), user.spec(), spec.clone()).spec;
+        let mut given = MergedAnswer::new(row.given.clone(), user.spec(), spec.clone()).spec;
+        if scope.state.feature_level() >= SEPARATE_SOURCES {
+            given.status = row.given.status;
+        }
+
+        // A lost group comes back only once. An admin can then remove it.
+        for one in spec.groups.iter().filter(|one| lost.contains(&one.group)) {
+            if !given.groups.contains(one) {
+                given.groups.push(one.clone());
+            }
+        }
         let revision = scope.state.user(username).filter(|_| given == spec).map_or(0, |user| user.revision);
         scope.put(DirectoryUser { given, unedited_revision: revision, ..row });
     }
     // The origin never gets the user's revision, so no later run or undo replaces the edits.
     let revision = if given.is_some() { 0 } else { origin.revision };
-    scope.put(Origin { run: source.run, revision, password, ..Origin::clone(&origin) });
+    scope.put(Origin { run: source.run, revision, password, ..origin });
     if let Some(given) = given {
         scope.put(ImportedValues { username: username.clone(), given });
     }

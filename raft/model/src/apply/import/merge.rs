@@ -6,10 +6,11 @@
 use super::Difference;
 use super::rights::Rights;
 use crate::command::{ImportedUser, LostCredentials};
-use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
+use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS, SEPARATE_SOURCES};
 use crate::record::session::key_text;
 use crate::{
-    ImportState, MergedAnswer, Mount, Name, PasswordDigest, Refusal, State, Status, User, UserSpec, Username, WallTime,
+    ClosedBy, ImportState, MergedAnswer, Mount, Name, Party, PasswordDigest, Refusal, State, Status, User, UserSpec,
+    Username, WallTime,
 };
 
 /// What a merge would do to a user.
@@ -31,6 +32,7 @@ pub(super) struct Merged {
     pub spec: UserSpec,
     pub given: UserSpec,
     pub has_new_password: bool,
+    pub closed: ClosedBy,
 }
 
 impl State {
@@ -55,18 +57,27 @@ impl State {
         self.imported_values.get(&user.username).map_or_else(|| user.spec(), |row| row.given.clone())
     }
 
+    /// Returns what the user's import has last said, if it has one and that is known.
+    pub(crate) fn last_row(&self, user: &User) -> Option<UserSpec> {
+        if let Some(row) = self.imported_values.get(&user.username) {
+            return Some(row.given.clone());
+        }
+        self.origin(&user.username).filter(|origin| origin.revision == user.revision).map(|_| user.spec())
+    }
+
     /// Validates the merge of a row into its user, and returns what it would do.
     pub fn preview_merge(&self, wanted: &ImportedUser, wall: WallTime) -> Result<MergePreview, Refusal> {
         let username = &wanted.username;
         let user = self.user(username).ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
-        let Merged { spec, given, has_new_password } = merged(self, user, wanted, wall);
+        let Merged { spec, given, has_new_password, closed } = merged(self, user, wanted, wall);
         let is_unhashed = has_new_password && wanted.password.is_some() && spec.password_hash.is_none();
         let password_hash = if is_unhashed { Some("new".into()) } else { spec.password_hash.clone() };
         let difference = self.difference(user, &spec, password_hash, wall)?;
         let (kept, changed) = (differing(&spec, &wanted.spec), differing(&given, &wanted.spec));
         let is_stored = self.imported_values.get(username).is_some_and(|row| row.given == given);
+        let closes = self.feature_level() >= SEPARATE_SOURCES && closed != self.closed_by(user);
         Ok(MergePreview {
-            is_due: has_new_password || !is_stored || !difference.fields.is_empty(),
+            is_due: has_new_password || closes || !is_stored || !difference.fields.is_empty(),
             moves_home: spec.home != *user.own_home(),
             overruled: kept.iter().copied().filter(|field| changed.contains(field)).collect(),
             difference,
@@ -103,7 +114,9 @@ impl State {
 
 pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: WallTime) -> Merged {
     let (own, row) = (user.spec(), UserSpec { password_hash: None, ..wanted.spec.clone() });
-    let known = state.imported_values.get(&user.username).map(|values| values.given.clone());
+    let created = state.created_values(user, &row.rules.checked_by);
+    let takes_over = created.is_some();
+    let known = created.or_else(|| state.imported_values.get(&user.username).map(|values| values.given.clone()));
     let has_new_expiry = known.as_ref().is_none_or(|last| last.expiration_date != row.expiration_date);
     // Without the source's last values every difference counts as an edit. A key that one side lacks may be revoked.
     let last = known.clone().unwrap_or_else(|| {
@@ -112,14 +125,17 @@ pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: Wa
     });
     let MergedAnswer { mut spec, mut given, .. } = MergedAnswer::new(own.clone(), last.clone(), row.clone());
 
-    let has_new_password = state.origin(&user.username).is_none_or(|origin| origin.password != wanted.password);
+    let has_new_password =
+        takes_over || state.origin(&user.username).is_none_or(|origin| origin.password != wanted.password);
     spec.password_hash = if has_new_password { wanted.spec.password_hash.clone() } else { own.password_hash };
     spec.public_keys = merged_keys(own.public_keys, &last.public_keys, &row.public_keys);
     let has_new_credentials = has_new_password || last.public_keys != row.public_keys;
     spec.public_keys.retain(|line| !is_lost_key(line, &last.public_keys, &row.public_keys, has_new_credentials));
     given.public_keys.clone_from(&row.public_keys);
-    // Only an admin ends an admin's disabling.
-    if own.status == Status::Enabled {
+    let closed = state.closed_by(user).after(Party::Import, row.status);
+    if state.feature_level() >= SEPARATE_SOURCES {
+        (spec.status, given.status) = (closed.status(), row.status);
+    } else if own.status == Status::Enabled {
         (spec.status, given.status) = (row.status, row.status);
     }
     let end = row.expiration_date;
@@ -128,27 +144,34 @@ pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: Wa
         (spec.expiration_date, given.expiration_date) = (end, end);
     }
     if state.feature_level() >= IMPORT_REVOCATIONS {
-        let rights = merged_rights(&user.spec(), known.as_ref(), &row);
+        let rights = merged_rights(state, user, known.as_ref(), &row);
         let expiration_date = spec.expiration_date;
         let spec = UserSpec { expiration_date, ..rights.into_user(spec) };
         // The row's rights become the last ones, so that an admin's later grant stays.
-        return Merged { spec, given: Rights::of_user(&row).into_user(given), has_new_password };
+        let given = if takes_over { row } else { Rights::of_user(&row).into_user(given) };
+        return Merged { spec, given, has_new_password, closed };
     }
     let is_removed = |mount: &Mount| has_mount(&last, mount) && !has_mount(&row, mount);
     spec.rules.mounts.retain(|mount| !is_removed(mount));
     spec.rules.shrink();
     super::narrower::take((state, user, wall), [&mut spec, &mut given], &row, known.as_ref());
-    Merged { spec, given, has_new_password }
+    Merged { spec, given, has_new_password, closed }
 }
 
-fn merged_rights(own: &UserSpec, last: Option<&UserSpec>, row: &UserSpec) -> Rights {
-    let own = Rights::of_user(own);
-    let now = Rights::of_user(row);
-    match last {
-        Some(last) => own.merged(&Rights::of_user(last), &now),
+fn merged_rights(state: &State, user: &User, last: Option<&UserSpec>, row: &UserSpec) -> Rights {
+    let own = Rights::of_user(&user.spec());
+    let Some(last) = last else {
         // Without the source's last values, each right that the row lacks may be revoked.
-        None => own.clone().narrowed(&own, &now),
+        return own.clone().narrowed(&own, &Rights::of_user(row));
+    };
+
+    let (mut last, mut now) = (last.clone(), row.clone());
+
+    // A takeover that ends the directory's say also ends its groups.
+    if state.creator(user).is_none_or(|directory| directory == row.rules.checked_by) {
+        (last.groups, now.groups) = state.groups_around_row(user, &last.groups, &row.groups);
     }
+    own.merged(&Rights::of_user(&last), &Rights::of_user(&now))
 }
 
 /// Returns whether a user loses a key if the source's keys change from `last` to `now`.

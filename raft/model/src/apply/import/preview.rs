@@ -35,7 +35,8 @@ impl State {
         };
         // A plain-text password is hashed only once it is known to be new, so use a placeholder.
         let password_hash = spec_to_store(self, wanted).map_or_else(|_| Some("new".into()), |spec| spec.password_hash);
-        self.difference(before, &wanted.spec, password_hash, wall)
+        let spec = UserSpec { groups: self.groups_with_row(before, &wanted.spec), ..wanted.spec.clone() };
+        self.difference(before, &spec, password_hash, wall)
     }
 
     /// Validates `spec` for the user `before`, and returns the difference that it makes with this password hash.
@@ -70,9 +71,15 @@ pub(super) fn spec_to_store(state: &State, wanted: &ImportedUser) -> Result<User
             origin.password == wanted.password && user.own_credential_revision() <= origin.revision
         })
     };
-    match state.users.get(&wanted.username).filter(|user| has_it(user)) {
-        Some(user) => Ok(UserSpec { password_hash: user.password_hash.clone(), ..wanted.spec.clone() }),
-        None if wanted.password.is_some() == wanted.spec.password_hash.is_some() => Ok(wanted.spec.clone()),
+    let stored = state.users.get(&wanted.username);
+
+    let mut spec = wanted.spec.clone();
+    if let Some(user) = stored {
+        spec.groups = state.groups_with_row(user, &spec);
+    }
+    match stored.filter(|user| has_it(user)) {
+        Some(user) => Ok(UserSpec { password_hash: user.password_hash.clone(), ..spec }),
+        None if wanted.password.is_some() == spec.password_hash.is_some() => Ok(spec),
         None => Err(validate::invalid("password", "a new one needs its hash and its mark")),
     }
 }

@@ -3,9 +3,10 @@
 use super::{Difference, secret};
 use crate::apply::{Scope, dispatch, validate};
 use crate::command::{BanCommand, Put, WriteCondition};
+use crate::level::REMOVES_LIST_ENTRIES;
 use crate::{
-    Command, CommandId, CommandOutput, Entry, ImportState, ImportedRecord, LogIndex, Name, RecordKey, RecordOrigin,
-    Refusal, Reply, Source, Spec, State, WallTime, change,
+    Cidr, Command, CommandId, CommandOutput, Entry, ImportState, ImportedRecord, LogIndex, Name, RecordKey,
+    RecordOrigin, Refusal, Reply, Source, Spec, State, WallTime, change,
 };
 
 pub(super) fn import(scope: &mut Scope<'_>, source: &Source, record: &ImportedRecord, expected: LogIndex) -> Reply {
@@ -37,6 +38,29 @@ pub(super) fn import(scope: &mut Scope<'_>, source: &Source, record: &ImportedRe
         standing,
         made_by_hand,
     });
+    Ok(done)
+}
+
+pub(super) fn remove_list_entry(scope: &mut Scope<'_>, source: &Source, range: Cidr, expected: LogIndex) -> Reply {
+    if scope.state.feature_level() < REMOVES_LIST_ENTRIES {
+        return Err(validate::invalid("step", format_args!("it needs feature level {REMOVES_LIST_ENTRIES}")));
+    }
+    let key = RecordKey::ListEntry(range.network());
+    if scope.state.has_written_record(source, &key) {
+        return Ok(CommandOutput::Nothing);
+    }
+    let standing = scope.state.record_state(&source.name, &key);
+    if standing != ImportState::InStep {
+        return Err(validate::invalid("address", "the entry is not as this source has brought it"));
+    }
+
+    let before = scope.state.stored(&key).map(|(record, _)| record);
+    let made_by_hand = scope.state.record_origins.get(&key).and_then(|origin| origin.made_by_hand.clone());
+    let delete = Command::Ban(BanCommand::Delete { range, expected_revision: Some(expected) });
+    let done = dispatch(scope, CommandId::Unnumbered, &delete)?;
+
+    let (source, run) = (source.name.clone(), source.run);
+    scope.put(RecordOrigin { key, source, run, revision: 0, before, standing, made_by_hand });
     Ok(done)
 }
 
@@ -78,7 +102,7 @@ impl State {
     }
 
     pub fn record_state(&self, source: &Name, key: &RecordKey) -> ImportState {
-        match (self.record_revision(key), self.record_origins.get(key)) {
+        match (self.record_revision(key), self.record_origins.get(key).filter(|origin| !origin.is_removal())) {
             (0, Some(origin)) if origin.source == *source => ImportState::DeletedByHand,
             (0, _) => ImportState::Free,
             (_, None) => ImportState::MadeByHand,

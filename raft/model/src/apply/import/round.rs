@@ -73,7 +73,7 @@ impl PlannedRound {
     pub fn check_refused(&self, user: &User, row: &UserSpec) -> (bool, Result<(), Unapplied>) {
         let own = user.spec();
         let last = self.before.imported_spec(user);
-        let left = narrowed(own.clone(), &last, row);
+        let left = narrowed(own.clone(), &last, &self.before.with_shared_groups(user, row));
 
         let is_due = left != own || narrowed(last.clone(), &last, row) != last;
         let narrows = is_due && self.is_safe(user, &left, row);
@@ -91,6 +91,7 @@ impl PlannedRound {
     /// Checks a user who has the values `own` after the round.
     fn check(&self, user: &User, own: &UserSpec, row: &UserSpec) -> Result<(), Unapplied> {
         let doubt = |why: Refusal| self.doubt(user, &why.to_string());
+        let row = &self.before.with_shared_groups(user, row);
         let now = self.in_force_at_source(user, row).map_err(|why| self.doubt(user, &why))?;
         let held = merge(&user.username, user.created_at, own, |name| self.trial.group_spec(name)).map_err(doubt)?;
         let last = self.before.last_in_force(&self.source, user);

@@ -55,6 +55,7 @@ fn stage_user(
     let spec = spec_to_store(scope.state, user)?;
     let changes = scope.has_full_history().then(|| scope.changes(None, Some(&spec.fields())));
     scope.without_events(|scope| create_user::write(scope, &user.username, spec))?;
+    crate::apply::status::replace(scope, &user.username, crate::Party::Import, user.spec.status);
     secret::store(scope, &user.username, secrets);
     if let Some(changes) = changes {
         scope.event(EventKind::UserImported { username: user.username.clone(), source: source.name.clone(), changes });

@@ -36,7 +36,7 @@ pub(super) fn user_disabled(scope: &mut Scope<'_>, source: &Source, username: &U
     if state.feature_level() < IMPORT_REVOCATIONS {
         return;
     }
-    let Some(user) = state.user(username) else { return };
+    let Some(user) = state.user(username).filter(|user| !state.may_take_over(&source.name, user)) else { return };
 
     let last = state.imported_in_force(user, |name| state.group_before_run(source, name));
     let is_edited = state.import_state(&source.name, username) != ImportState::InStep;

@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{identity, secret, undo_records};
-use crate::apply::{Scope, account, change_user, delete_user, root};
+use crate::apply::{Scope, account, change_user, delete_user, root, status};
 use crate::command::DeleteUser;
 use crate::event::EventKind;
-use crate::{CommandOutput, ImportState, ImportedValues, Origin, Phase, Reply, SealedSecret, Source, UndoRecord, User};
+use crate::{
+    CommandOutput, ImportState, ImportedValues, Origin, Party, Phase, Reply, SealedSecret, Source, UndoRecord, User,
+};
 
 /// The number of touched rows after which a batch ends. A user without sessions touches fewer than 100.
 const SLICE_ROWS: u64 = 1_800;
@@ -81,7 +83,7 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
 fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> CommandOutput {
     scope.remove::<Origin>(&user.username);
     scope.remove::<User>(&user.username);
-    scope.beside_budget(|scope| scope.remove::<crate::record::tenancy::StatusLock>(&user.username));
+    status::forget(scope, &user.username);
     root::forget_filesystem(scope, user);
     secret::remove_totp(scope, user);
     scope.without_events(|scope| account::user_changed(scope, Some(user), None));
@@ -120,6 +122,12 @@ fn restore_user(
     }
     let done = change_user::apply(scope, user, spec).ok()?;
     secret::restore(scope, user, all);
+
+    // Of an edited user it is no longer known who had disabled it.
+    let was_in_step = matches!(before.standing, ImportState::InStep | ImportState::TakenOver(_));
+    let party = if was_in_step { Party::Import } else { Party::Admin };
+    status::replace(scope, &user.username, party, before.spec.status);
+
     let as_before = |revision| Origin { run: 0, revision, password: before.password, before: None, ..origin.clone() };
     match &before.standing {
         ImportState::MadeByHand => _ = scope.remove::<Origin>(&user.username),

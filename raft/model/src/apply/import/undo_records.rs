@@ -39,6 +39,7 @@ pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool, mut re
 
 pub(super) fn finish(scope: &mut Scope<'_>, source: Source, all: bool) -> Reply {
     let follows = if all { 0 } else { source.follows };
+    super::waiting::run_undone(scope, &source.name, follows);
     super::store_and_report(scope, Source { phase: Phase::Undone, follows, ..source }, RunTransition::Undone)
 }
 
@@ -57,7 +58,8 @@ fn undo(scope: &mut Scope<'_>, origin: &RecordOrigin, all: bool) -> Option<Comma
 }
 
 fn restore(scope: &mut Scope<'_>, origin: &RecordOrigin, all: bool) -> Option<CommandOutput> {
-    if scope.state.record_state(&origin.source, &origin.key) != ImportState::InStep {
+    let untouched = if origin.is_removal() { ImportState::Free } else { ImportState::InStep };
+    if scope.state.record_state(&origin.source, &origin.key) != untouched {
         return None;
     }
     let former = if all { &origin.made_by_hand } else { &origin.before };
@@ -66,6 +68,7 @@ fn restore(scope: &mut Scope<'_>, origin: &RecordOrigin, all: bool) -> Option<Co
             former.swap_secret(origin.key.secret_name().and_then(|name| secret::take_saved(scope, &name, all)));
             former.put(origin.revision)
         }
+        None if origin.is_removal() => return Some(CommandOutput::Nothing),
         None => delete(origin.key.clone()),
     };
 

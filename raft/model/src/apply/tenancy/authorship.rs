@@ -11,10 +11,10 @@ use crate::{MemberOf, Mount, Root, State, User, UserPatch, Username, rights};
 
 /// Stores the authorship of a change that is accepted.
 pub(in crate::apply) fn record(scope: &mut Scope<'_>, change: Change<'_>) {
+    crate::apply::status::record(scope, change);
     if !applies(scope.state) {
         return;
     }
-    super::status_lock::record(scope, change);
     let (home, granted) = match change.spec.role {
         Some(_) => (home_mark(scope.state, change), granted(scope.state, change)),
         None => (None, None),

@@ -84,7 +84,7 @@ impl State {
             Command::CreateUser(create) => doubtful(&create.username, &create.spec, None),
             Command::ReplaceUser(replace) => doubtful(&replace.username, &replace.spec, None),
             Command::Directory(DirectoryCommand::Answer(answer)) => doubtful(&answer.username, &answer.spec, None),
-            Command::Directory(DirectoryCommand::Identified(identified)) => {
+            Command::Directory(DirectoryCommand::Identified(identified) | DirectoryCommand::Mapped(identified, _)) => {
                 doubtful(&identified.answer.username, &identified.answer.spec, None)
             }
             Command::UpdateUser(update) => self.user(&update.username).and_then(|user| {

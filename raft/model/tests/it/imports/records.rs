@@ -74,6 +74,27 @@ fn an_undo_removes_more_records_than_fit_one_command() {
 }
 
 #[test]
+fn a_removed_list_entry_is_free_and_an_undo_spares_its_successor() {
+    let range = "192.0.2.0/24".parse().unwrap();
+    let spec = |mode| BanSpec::from_sftpgo(2, mode, 0, String::new()).unwrap();
+    let (safe, block) = (ImportedRecord::ListEntry(range, spec(1)), ImportedRecord::ListEntry(range, spec(2)));
+    let mut world = World::current(1);
+    world.import_all(&[group(&[]), safe.clone()], Vec::new());
+
+    world.begin(world.index as u8, 0).unwrap();
+    let revision = world.state.record_revision(&safe.key());
+    assert!(world.step(RunStep::RemoveListEntry { range, revision: revision + 1 }).is_err());
+    world.step(RunStep::RemoveListEntry { range, revision }).unwrap();
+    assert_eq!(world.step(RunStep::RemoveListEntry { range, revision }), Ok(CommandOutput::Nothing));
+    assert_eq!(world.standing_of(&safe), ImportState::Free);
+
+    world.run(block.put(0)).unwrap();
+    world.undo(false);
+    assert_eq!(world.standing_of(&safe), ImportState::MadeByHand);
+    assert_eq!(world.state.list_entry(range).unwrap().spec, spec(2));
+}
+
+#[test]
 fn an_undo_deletes_a_folder_only_after_the_members_have_lost_it() {
     let mut world = World::current(1);
     world.import_all(&[group(&[])], vec![member("ann")]);
