@@ -9,12 +9,12 @@ import json
 import sqlite3
 from dataclasses import dataclass
 
-import paramiko
 from revocation_sources import CONTENT, MOUNT
 from support.cluster import PROGRAM, Client
 from support.directories import OpenLdap
 from support.ftp_clients import PASSWORD, Ftp
 from support.ftp_cluster import FtpCluster
+from support.logins import CUT
 from support.processes import CommandFailed, run
 from support.servers import ok
 from support.tenants import Tenant
@@ -200,7 +200,8 @@ class Site(FtpCluster):
             client.close()
             return None
 
-        with contextlib.suppress(paramiko.AuthenticationException):
+        # The node hangs up on a client that it tells to try again later.
+        with contextlib.suppress(*CUT):
             return self.client(name) if way == "sftp by key" else Client.log_in(self.ports[0], name, password=PASSWORD)
         return None
 
