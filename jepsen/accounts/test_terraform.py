@@ -36,6 +36,17 @@ def values(cluster, s3):
     return store | {"files": str(cluster.files.folder), "key": cluster.public_key}
 
 
+def test_a_path_whose_permissions_are_null_has_none(cluster):
+    sent, stored = ({"/": ["list"], "/hidden": none} for none in [None, []])
+    user = cluster.record(permissions=sent)
+
+    ok(cluster.rest("POST", "users", user))
+    ok(cluster.rest("POST", "groups", {"name": "hiding", "user_settings": {"permissions": sent}}))
+
+    assert cluster.get(f"users/{user['username']}")["permissions"] == stored
+    assert cluster.get("groups/hiding")["user_settings"]["permissions"] == stored
+
+
 def test_the_recorded_requests_succeed_and_their_values_are_read_back(cluster, values):
     # The provider's version 0.0.25 sent these changes for `accounts.tf`.
     recorded = string.Template((HERE / "terraform/requests.jsonl").read_text()).substitute(values)

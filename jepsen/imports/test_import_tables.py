@@ -123,9 +123,6 @@ def test_no_other_column_takes_the_place_of_a_lost_one(cluster, plan, tmp_path, 
     plan(*(word for word in words if word != f"--field={field}={column}"), f"--field={field}={rival}")
     assert cluster.get(f"users/{name}") != before
 
-    # A job whose last option has overridden an earlier one goes on.
-    plan(*words, f"--field={field}={rival}")
-
 
 def test_a_lost_allow_list_stays_in_force_beside_an_empty_deny_list(cluster, plan, tmp_path):
     words = ["csv", "old.csv", "--apply", "--password-format=clear", *PORTAL]

@@ -54,21 +54,6 @@ pub fn to_record(layout: &Layout) -> Columns {
     columns
 }
 
-/// Removes the columns that a later `--field` has overridden, as it did before the field took several. The last round
-/// has then recorded the last column, and the others are gone or ignored.
-pub(crate) fn drop_overridden(mapping: &Mapping, field: &str, rule: &mut Rule, present: &[String]) {
-    let Some(earlier) = mapping.earlier_columns.get(field) else { return };
-    let Some(last) = rule.more_columns.last().filter(|last| normalize(shortened(last)) == normalize(earlier)) else {
-        return;
-    };
-
-    let is_ignored = |name: &str| is_listed(&mapping.without, name) || is_listed(&mapping.harmless, name);
-    let counts = |name: &&String| *name == last || (is_listed(present, name) && !is_ignored(name));
-    let mut kept = Vec::from_iter(rule.columns().filter(counts).cloned());
-    rule.column = Some(kept.remove(0));
-    rule.more_columns = kept;
-}
-
 /// Returns an earlier column of the field if it is lost: the source lacks it although `mapping` names it, or `rule` has
 /// only guessed another.
 pub(crate) fn lost_by(mapping: &Mapping, field: &str, rule: &Rule, present: &[String]) -> Option<String> {

@@ -122,8 +122,7 @@ impl<'a> Intake<'a> {
             columns.join(", ")
         };
         for field in FIELDS.iter().filter(|field| !mapping.excludes(field.name)) {
-            let Some(mut rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
-            columns::drop_overridden(&mapping, field.name, &mut rule, &columns);
+            let Some(rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
             check_more_columns(field, &rule)?;
             if let Some(lost) = columns::lost_by(&mapping, field.name, &rule, &columns) {
                 self.layout.lost_columns.insert(field.name.into(), lost);

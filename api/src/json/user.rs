@@ -136,7 +136,16 @@ impl FromJsonBody for UserBody {
     fn from_json(body: Value) -> Result<UserBody, ApiError> {
         let mut body = known::strip(body)?;
         old_spellings::rewrite(&mut body)?;
+        fill_empty_permissions(&mut body);
         deserialize_body(body)
+    }
+}
+
+/// Reads `null` as a path without permissions. SFTPGo's Terraform provider sends that, and SFTPGo stores it.
+pub(crate) fn fill_empty_permissions(settings: &mut Value) {
+    let Some(by_path) = settings.get_mut("permissions").and_then(Value::as_object_mut) else { return };
+    for names in by_path.values_mut().filter(|names| names.is_null()) {
+        *names = Value::Array(Vec::new());
     }
 }
 

@@ -74,6 +74,7 @@ impl FromJsonBody for GroupBody {
         let mut body = known::strip_of(body, &OUTPUT_ONLY, &[], &[])?;
         if let Some(settings) = body.get_mut("user_settings") {
             *settings = known::strip_settings(settings.take()).map_err(in_settings)?;
+            crate::json::user::fill_empty_permissions(settings);
         }
         deserialize_body(body)
     }

@@ -18,8 +18,12 @@ pub(super) fn parse(text: &str) -> ParseResult {
 
     Some(Ok(Hash::new(TIME_NS, 0, move |password| {
         let computed = crypt3_rs::unix::crypt(password, &hash);
-        // DES pads with NUL, so a lone NUL would match the hash of an empty password.
-        !password.contains(&0) && computed.is_ok_and(|computed| constant_time_eq(computed.as_bytes(), hash.as_bytes()))
+
+        // DES pads with NUL, and ignores each byte's highest bit. So these would match the hash of an empty password.
+        let is_blank = password.iter().take(READ_BYTES).all(|byte| byte & 0x7f == 0);
+        !is_blank
+            && !password.contains(&0)
+            && computed.is_ok_and(|computed| constant_time_eq(computed.as_bytes(), hash.as_bytes()))
     })))
 }
 

@@ -65,6 +65,9 @@ async fn a_hash_is_upgraded_unless_that_could_lock_its_true_password_out() {
     }
     assert_eq!(verify_password(long, b"kestrel"), Ok(false));
     assert_eq!(verify_password(short, b"kestrel\0"), Ok(false));
+
+    let of_empty_password = "{CRYPT}abmF1QH4PEr.E";
+    assert_eq!(verify_password(of_empty_password, b"\x80"), Ok(false));
 }
 
 #[tokio::test]
