@@ -229,6 +229,20 @@ def test_a_round_takes_a_directorys_user_over_and_keeps_an_admins_edits(story):
     assert story.log_in("limited") == {"ldap-group", "table-group", "table-rule", "admin-group", "admin-rule"}
 
 
+def test_a_round_disables_a_directorys_user_whose_row_is_marked_as_deleted(story):
+    site = story.site
+    for name in ["gone", "reused"]:
+        story.add_person(name, "staff")
+        story.log_in(name)
+    table = site.folder / "marked.csv"
+    table.write_text(f"login,home,deleted\ngone,,1\nreused,,1\nreused,{site.homes}/reused,0\n")
+
+    plan = ["--plan", site.folder / "marked.plan"]
+    site.cli("import", "csv", table, "--field=deleted=deleted", "--checked-by", "corp", *plan, "--apply")
+
+    assert site.log_in("gone") is None and site.log_in("reused") == set()
+
+
 def test_a_login_keeps_the_groups_of_a_user_whom_an_admin_has_added(story):
     story.add_person("added", "staff", "ldap-group")
     home = ["--home-dir", story.site.homes / "added"]

@@ -25,6 +25,9 @@ pub use self::rights::Rights;
 /// request to a node.
 pub(crate) const MAX_USER_BYTES: usize = 256 << 10;
 
+/// The reason for which a row that is marked as deleted is skipped.
+pub const DELETED: &str = "deleted at the source";
+
 /// The value of `allowed_ip` that disables a user.
 pub(crate) const NOBODY: &str = "nobody";
 
@@ -210,7 +213,7 @@ impl Mapper {
         for bound in &self.fields {
             draft.take(bound, bound.cell(cells)).context(bound.field.name)?;
             if draft.is_deleted {
-                return Ok(Outcome::Skipped("deleted at the source".into()));
+                return Ok(Outcome::Skipped(DELETED.into()));
             }
         }
         let set = self.unserved.iter().filter(|(_, at)| value::is_set(&String::from_utf8_lossy(cells[*at])));

@@ -277,7 +277,7 @@ impl Service {
             super::retention_changes::warn_of_user(state, before, state.user(username).map(|after| &**after));
         }
         let Some(after) = state.user(username) else {
-            before.into_iter().for_each(|removed| self.warn_of_return(removed));
+            before.into_iter().for_each(|removed| self.warn_of_return(state, removed));
             return;
         };
         if before.and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
@@ -300,8 +300,11 @@ impl Service {
     }
 
     /// Warns that the removal of a user does not keep it out, if a directory checks its logins.
-    fn warn_of_return(&self, removed: &User) {
-        if let Some(directory) = self.directories_for(Some(removed)).first() {
+    fn warn_of_return(&self, state: &State, removed: &User) {
+        let Some(directory) = self.directories_for(Some(removed)).into_iter().next() else { return };
+
+        let source = state.origin(&removed.username).and_then(|origin| state.source_directory(&origin.source));
+        if source.is_none_or(|source| source.directory != directory.name()) {
             request_context::warn(format!(
                 "user {} returns at its next login, because directory {} checks it. To keep it out, remove it there, \
                  or disable it here instead of removing it",

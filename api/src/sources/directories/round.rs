@@ -189,8 +189,8 @@ impl Round<'_> {
         if let Some(user) = self.user {
             groups = self.state.place_groups(user, groups).map_err(|fields| {
                 let why = format!(
-                    "the primary group cannot be that of this imported user, who would escape its {}: \
-                     restrict the user in its row",
+                    "together with this user's imported row, they would lift a limit on {}: \
+                     make the row and the groups agree",
                     fields.join(", ")
                 );
                 ApiError::field("groups", why)

@@ -82,9 +82,8 @@ pub(super) fn note_waiting_row(
     users.extend(state.user(&username));
     response.has_waiting_rows |= users.is_empty() && state.origin(&username).is_none();
 
-    for user in users {
-        let is_created = state.may_take_over(&round.source, user) && user.rules.checked_by == directory;
-        if is_created && state.is_open_for_import(user) {
+    for user in users.into_iter().filter(|user| !directory.is_empty() && user.rules.checked_by == directory) {
+        if state.may_take_over(&round.source, user) && state.is_open_for_import(user) {
             response.to_disable.insert(user.username.to_string(), user.revision);
         }
     }

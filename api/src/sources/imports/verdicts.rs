@@ -180,7 +180,8 @@ fn is_taken_over(state: &State, source: &Name, row: &Value) -> bool {
     let username = flotilla_auth::name::username(row["username"].as_str().unwrap_or_default());
     let Some(user) = username.ok().and_then(|username| state.user(&username)) else { return false };
 
-    state.may_take_over(source, user) && row["filters"]["checked_by"] == user.rules.checked_by.as_str()
+    let checked_by = row["filters"]["checked_by"].as_str().unwrap_or_default();
+    state.may_take_over(source, user) && checked_by == user.rules.checked_by
 }
 
 /// Names a user who has had more access through its directory than its row gives.
@@ -188,7 +189,8 @@ fn note_on_directory(state: &State, username: &Username, takes_over: bool) -> Op
     let user = state.user(username)?;
     let directory = &user.rules.checked_by;
     if takes_over {
-        return Some(format!("directory {directory} has created this user without its row: check its history"));
+        let note = format!("directory {directory} has admitted this user without its row: check its history");
+        return (!directory.is_empty()).then_some(note);
     }
 
     let lost = Vec::from_iter(state.groups_lost_to_directory(user).iter().map(Name::to_string));

@@ -7,10 +7,10 @@ use flotilla_proto::admin::v1;
 use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Plan, PlanHeader, Writer, folder_of};
-use flotilla_sql_import::row::Row;
+use flotilla_sql_import::row::{DELETED, Outcome, Row};
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
-use flotilla_sql_import::survey::Survey;
+use flotilla_sql_import::survey::{RowIndex, Survey};
 use flotilla_sql_import::{ClusterFacts, Layout, columns};
 use futures::{StreamExt, TryStreamExt};
 
@@ -121,6 +121,7 @@ impl Job<'_> {
         let mut needed = BTreeSet::new();
         while let Some(rows) = batch(&mut rows, |row| size(row, &records, &mut needed))? {
             rows.iter().for_each(|row| trials.note(row));
+            revocations.note_deleted_rows(link, deleted_names(&rows, &seen)).await?;
             let known = records.take_needed(&mut needed);
             let mut checked =
                 fetch_verdicts(link, &base, known, rows, options, ftp_ascii.clone(), prepared.revokes_rights).await?;
@@ -199,6 +200,17 @@ impl Job<'_> {
         let head = PlanHeader { source, cluster_id, follows, sealed_key, skip_refused, source_columns };
         Writer::create(&self.path_of(scope), &head)
     }
+}
+
+/// Returns the names of the rows that are marked as deleted, unless another row has taken the name.
+fn deleted_names(rows: &[Row], seen: &RowIndex) -> Vec<String> {
+    let mut names = Vec::new();
+    for row in rows {
+        if matches!(&row.outcome, Outcome::Skipped(why) if why == DELETED) && !seen.has(&row.username) {
+            names.push(row.username.clone());
+        }
+    }
+    names
 }
 
 /// Returns the bytes that a row adds to a request, and notes the records that must go with it.

@@ -196,10 +196,30 @@ impl<'a> Revocations<'a> {
         Ok(entries)
     }
 
+    /// Finds the users that the directory has created under the names of rows that are marked as deleted.
+    pub async fn note_deleted_rows(&mut self, link: &mut RetryingClient, names: Vec<String>) -> Result<(), CliError> {
+        if names.is_empty() || self.directory.is_empty() {
+            return Ok(());
+        }
+
+        let row = |username| v1::judge_rows_request::Credentials { username, ..Default::default() };
+        let request = v1::JudgeRowsRequest {
+            base: Some(self.base.clone()),
+            credentials: names.into_iter().map(row).collect(),
+            directory: self.directory.clone(),
+            ..Default::default()
+        };
+
+        // Such a row does not count as waiting, because it would hold the directory back for good.
+        let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
+        self.created_by_directory.extend(answer.to_disable);
+        Ok(())
+    }
+
     /// Returns the entries that disable the users whom the directory has created for rows that are not imported.
     pub fn of_created_users(&mut self) -> Vec<Entry> {
         let reason =
-            format!("directory {} has created it, and its row is not imported: check its history", self.directory);
+            format!("directory {} has admitted it, and its row is not imported: check its history", self.directory);
 
         let mut entries = Vec::new();
         for (username, revision) in std::mem::take(&mut self.created_by_directory) {

@@ -64,7 +64,8 @@ fn store(
     credentials: HookCredentials,
     mapped: Option<&MappedGroups>,
 ) -> Reply {
-    let has_created = scope.state.user(&answer.username).is_none_or(|user| scope.state.creator(user).is_some());
+    let has_created =
+        scope.state.user(&answer.username).map_or(Some(true), |user| scope.state.is_created_by_login(user));
     let (done, given) = match answer.expected_revision {
         None => (create(scope, answer)?, answer.spec.clone()),
         Some(revision) => update(scope, answer, revision, mapped)?,
@@ -146,16 +147,16 @@ fn reset(scope: &mut Scope<'_>, username: &Username) -> Reply {
 fn hand_over(scope: &mut Scope<'_>, user: &User) {
     let closed = scope.state.closed_by(user);
     if closed.status() == Status::Disabled {
-        let is_closed_at_source = scope.state.last_row(user).is_some_and(|row| row.status == Status::Disabled);
-        let by_import = if is_closed_at_source { Status::Disabled } else { Status::Enabled };
+        let has_closed_row = scope.state.last_row(user).is_some_and(|row| row.status == Status::Disabled);
+        let by_import = if has_closed_row || closed.has(Party::Import) { Status::Disabled } else { Status::Enabled };
 
         let by = crate::ClosedBy::default().after(Party::Import, by_import).after(Party::Directory, Status::Disabled);
         status::set(scope, &user.username, by);
     }
 
-    let has_created = scope.state.creator(user).is_some();
+    let has_created = scope.state.is_created_by_login(user);
     let mapped = scope.state.mapped_groups_after_reset(user);
-    if mapped.is_some() || !has_created {
+    if mapped.is_some() || has_created.is_some() {
         scope.put(DirectoryShare { username: user.username.clone(), has_created, mapped });
     }
 }

@@ -15,6 +15,7 @@ mod identity;
 mod memberships;
 mod merge;
 mod narrower;
+mod placement;
 mod preview;
 mod record;
 mod rights;

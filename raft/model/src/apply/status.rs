@@ -6,7 +6,7 @@ use super::tenancy::{Change, Writer};
 use super::{Scope, import, validate};
 use crate::level::SEPARATE_SOURCES;
 use crate::record::tenancy::StatusLock;
-use crate::{ClosedBy, Closure, Party, Refusal, State, Status, User, Username};
+use crate::{ClosedBy, Closure, Party, Refusal, State, Status, User, UserPatch, Username};
 
 /// Takes the status of an accepted change as its writer's. An import or a directory then calls [`set`].
 pub(super) fn record(scope: &mut Scope<'_>, change: Change<'_>) {
@@ -26,10 +26,15 @@ pub(super) fn record(scope: &mut Scope<'_>, change: Change<'_>) {
     }
 }
 
-/// Records a change that does nothing but disable `user`. It counts even if another party has been first.
-pub(super) fn disabled_on_purpose(scope: &mut Scope<'_>, user: &User) {
+/// Records a patch that disables `user`. It counts even if another party has been first.
+pub(super) fn disabled_on_purpose(scope: &mut Scope<'_>, user: &User, patch: &UserPatch) {
     if scope.state.feature_level() < SEPARATE_SOURCES {
-        return before_level_15::keep_disabled(scope, user);
+        return before_level_15::keep_disabled(scope, user, patch);
+    }
+
+    // A PUT sends back all that a GET has shown, so its status may only be a repeat.
+    if sets_every_field(patch, user) {
+        return;
     }
 
     let closed = scope.state.closed_by(user).after(party(scope.writer), Status::Disabled);
@@ -37,6 +42,15 @@ pub(super) fn disabled_on_purpose(scope: &mut Scope<'_>, user: &User) {
 
     // A round replaces a user without edits as a whole.
     import::before_edit(scope, user);
+}
+
+/// The password and the rules do not count, because a PUT may omit them.
+fn sets_every_field(patch: &UserPatch, user: &User) -> bool {
+    let mut spec = user.spec();
+    patch.clone().apply(&mut spec);
+
+    let fields = |patch: UserPatch| UserPatch { password_hash: None, rules: Vec::new(), ..patch };
+    fields(patch.clone()) == fields(spec.into())
 }
 
 /// Records a status that one party has given, and forgets all others.

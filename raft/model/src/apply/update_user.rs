@@ -10,8 +10,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     let mut spec = before.spec();
     command.patch.clone().apply(&mut spec);
     let done = change_user::apply(scope, &before, spec)?;
-    if command.patch == (UserPatch { status: Some(Status::Disabled), ..UserPatch::default() }) {
-        super::status::disabled_on_purpose(scope, &before);
+    if command.patch.status == Some(Status::Disabled) {
+        super::status::disabled_on_purpose(scope, &before, &command.patch);
     }
     if command.patch == (UserPatch { status: Some(Status::Enabled), ..UserPatch::default() }) {
         super::import::user_enabled(scope, &command.username);

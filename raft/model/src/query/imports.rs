@@ -83,7 +83,8 @@ impl State {
 
     pub fn awaiting_import<'a>(&'a self, source: &'a Name) -> impl Iterator<Item = &'a Arc<crate::User>> {
         let added = self.directory_users.rows().filter(move |row| row.directory == source.as_str());
-        added.filter_map(|row| self.user(&row.username)).filter(|user| self.awaits_import(source, user))
+        let users = added.filter_map(|row| self.user(&row.username)).filter(|user| user.rules.checked_by.is_empty());
+        users.filter(|user| self.awaits_import(source, user) || self.may_take_over(source, user))
     }
 
     pub(crate) fn has_imported(&self, source: &Name) -> bool {

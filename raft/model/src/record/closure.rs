@@ -87,7 +87,10 @@ impl State {
         if self.last_row(user).is_some_and(|row| row.status == Status::Disabled) {
             parties.push(Party::Import);
         }
-        if self.last_answer(user).is_some_and(|row| row.given.status == Status::Disabled) {
+
+        // An LDAP server closes no account. Its last values have only copied the import's status.
+        let is_copy = !parties.is_empty() && self.linked_entry(&user.rules.checked_by, &user.username).is_some();
+        if !is_copy && self.last_answer(user).is_some_and(|row| row.given.status == Status::Disabled) {
             parties.push(Party::Directory);
         }
 

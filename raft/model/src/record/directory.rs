@@ -35,8 +35,8 @@ pub struct HookCredentials {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DirectoryShare {
     pub username: Username,
-    /// Whether a login has created the user, and no admin.
-    pub has_created: bool,
+    /// Whether a login has created the user, and no admin. That is unknown for a user from an earlier feature level.
+    pub has_created: Option<bool>,
     /// `None` for a hook, whose answer is the whole list of the user's groups.
     pub mapped: Option<MappedGroups>,
 }

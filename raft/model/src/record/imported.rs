@@ -48,7 +48,8 @@ pub struct RecordOrigin {
 impl RecordOrigin {
     /// Returns whether the run has removed the record. The origin then serves only an undo.
     pub(crate) fn is_removal(&self) -> bool {
-        self.revision == 0 && self.before.is_some()
+        // A merged group can have both values too.
+        matches!(self.key, RecordKey::ListEntry(_)) && self.revision == 0 && self.before.is_some()
     }
 }
 

@@ -12,6 +12,7 @@ mod hashes;
 mod portal;
 mod rules;
 mod snapshot;
+mod sources;
 mod upload_modes;
 
 use std::fmt::Write as _;

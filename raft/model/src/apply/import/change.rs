@@ -36,6 +36,7 @@ pub(super) fn user(
     let has_other_groups = spec.groups != wanted.spec.groups;
     let done = change_user::apply(scope, &user, spec)?;
     status::replace(scope, username, Party::Import, wanted.spec.status);
+    super::placement::row_stored(scope, username, &wanted.spec);
     let last_values = scope.remove::<ImportedValues>(username);
     if has_other_groups {
         let given = UserSpec { password_hash: None, ..wanted.spec.clone() };

@@ -63,6 +63,7 @@ pub(super) fn merge(
     secret::check(scope, username, &secrets)?;
     let done = write(scope, source, &user, spec, Some(given), wanted.password)?;
     status::set(scope, username, closed);
+    super::placement::row_stored(scope, username, &wanted.spec);
     secret::replace(scope, username, &secrets);
     Ok(done)
 }

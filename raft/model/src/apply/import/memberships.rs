@@ -3,7 +3,6 @@
 //! Each source's change is merged as a change of the joined list. So a group stays while either source gives it, and
 //! only an admin's entries count as edits.
 
-use super::rights::retained;
 use crate::level::SEPARATE_SOURCES;
 use crate::{MappedGroups, MemberOf, Membership, Name, State, User, UserSpec};
 
@@ -19,26 +18,6 @@ impl State {
         self.last_row(user).map(|row| row.groups).unwrap_or_default()
     }
 
-    /// Returns the groups with which a server's answer is stored, or the fields in which that would lift a restriction.
-    ///
-    /// Its primary group becomes a secondary one if it would widen the permissions of an imported user.
-    pub fn place_groups(&self, user: &User, groups: Vec<MemberOf>) -> Result<Vec<MemberOf>, Vec<&'static str>> {
-        let Some(row) = self.last_row(user) else { return Ok(groups) };
-        let in_force = |groups: Vec<MemberOf>| {
-            self.with_inherited(user, UserSpec { groups, role: user.role.clone(), ..row.clone() })
-        };
-        let secondary = Vec::from_iter(groups.iter().map(as_secondary));
-
-        let with_primary = in_force(joined(&row.groups, &groups));
-        let without_primary = in_force(joined(&row.groups, &secondary));
-        let widens = retained(&with_primary, &with_primary, &without_primary).contains(&"permissions");
-        let (placed, held) = if widens { (secondary.clone(), without_primary) } else { (groups.clone(), with_primary) };
-
-        let mut lifted = retained(&held, &in_force(secondary), &in_force(groups));
-        lifted.retain(|field| *field != "home_dir");
-        if lifted.is_empty() { Ok(placed) } else { Err(lifted) }
-    }
-
     /// Returns the joined groups before and after a server's answer.
     pub(crate) fn groups_around_answer(&self, user: &User, now: &MappedGroups) -> (Vec<MemberOf>, Vec<MemberOf>) {
         let imported = self.imported_memberships(user);
@@ -51,18 +30,18 @@ impl State {
         (last, joined(&imported, &now.groups))
     }
 
-    /// Returns the joined groups before and after a row. `last` and `now` are the import's.
+    /// Returns the joined groups before and after the row `now`. `last` are the import's earlier ones.
     pub(super) fn groups_around_row(
         &self,
         user: &User,
         last: &[MemberOf],
-        now: &[MemberOf],
+        now: &UserSpec,
     ) -> (Vec<MemberOf>, Vec<MemberOf>) {
         let lost = self.groups_lost_to_directory(user);
         let left = Vec::from_iter(last.iter().filter(|one| !lost.contains(&one.group)).cloned());
 
         let mapped = self.directory_memberships(user);
-        (joined(&left, &mapped), joined(now, &mapped))
+        (joined(&left, &mapped), joined(&now.groups, &self.placed(user, now, &mapped)))
     }
 
     /// Returns the groups of a row that replaces its user. Those of the user's directory stay.
@@ -70,7 +49,7 @@ impl State {
         if row.rules.checked_by != user.rules.checked_by {
             return row.groups.clone();
         }
-        joined(&row.groups, &self.directory_memberships(user))
+        joined(&row.groups, &self.placed(user, row, &self.directory_memberships(user)))
     }
 
     /// Returns a row with those of its former groups that the directory still gives. It does not revoke them.
@@ -134,7 +113,7 @@ impl State {
 }
 
 /// Returns an import's groups with a directory's. The import's primary group stays the only one.
-fn joined(imported: &[MemberOf], mapped: &[MemberOf]) -> Vec<MemberOf> {
+pub(super) fn joined(imported: &[MemberOf], mapped: &[MemberOf]) -> Vec<MemberOf> {
     let has_primary = imported.iter().any(|one| one.membership == Membership::Primary);
 
     let mut all = imported.to_vec();
@@ -149,7 +128,7 @@ fn joined(imported: &[MemberOf], mapped: &[MemberOf]) -> Vec<MemberOf> {
     all
 }
 
-fn as_secondary(one: &MemberOf) -> MemberOf {
+pub(super) fn as_secondary(one: &MemberOf) -> MemberOf {
     MemberOf { group: one.group.clone(), membership: one.membership.max(Membership::Secondary) }
 }
 

@@ -73,7 +73,9 @@ impl State {
         let is_unhashed = has_new_password && wanted.password.is_some() && spec.password_hash.is_none();
         let password_hash = if is_unhashed { Some("new".into()) } else { spec.password_hash.clone() };
         let difference = self.difference(user, &spec, password_hash, wall)?;
-        let (kept, changed) = (differing(&spec, &wanted.spec), differing(&given, &wanted.spec));
+        let changed = differing(&given, &wanted.spec);
+        let mut kept = differing(&spec, &wanted.spec);
+        kept.retain(|field| !self.is_directorys_value(user, &spec, &wanted.spec, field));
         let is_stored = self.imported_values.get(username).is_some_and(|row| row.given == given);
         let closes = self.feature_level() >= SEPARATE_SOURCES && closed != self.closed_by(user);
         Ok(MergePreview {
@@ -83,6 +85,19 @@ impl State {
             difference,
             kept,
         })
+    }
+
+    /// Returns whether a field of `merged` differs from the row only by what the user's directory has said.
+    fn is_directorys_value(&self, user: &User, merged: &UserSpec, row: &UserSpec, field: &str) -> bool {
+        let Some(answer) = self.last_answer(user).filter(|_| self.feature_level() >= SEPARATE_SOURCES) else {
+            return false;
+        };
+        match field {
+            "status" => !self.closed_by(user).has_admin_or_tenant(),
+            "groups" => merged.groups == self.groups_with_row(user, row),
+            "public_keys" => merged.public_keys == answer.given.public_keys,
+            _ => false,
+        }
     }
 
     /// Returns the credentials that a user loses by a row that is not imported. `keys` are the row's.
@@ -114,7 +129,7 @@ impl State {
 
 pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: WallTime) -> Merged {
     let (own, row) = (user.spec(), UserSpec { password_hash: None, ..wanted.spec.clone() });
-    let created = state.created_values(user, &row.rules.checked_by);
+    let created = state.created_values(user, &row);
     let takes_over = created.is_some();
     let known = created.or_else(|| state.imported_values.get(&user.username).map(|values| values.given.clone()));
     let has_new_expiry = known.as_ref().is_none_or(|last| last.expiration_date != row.expiration_date);
@@ -168,8 +183,8 @@ fn merged_rights(state: &State, user: &User, last: Option<&UserSpec>, row: &User
     let (mut last, mut now) = (last.clone(), row.clone());
 
     // A takeover that ends the directory's say also ends its groups.
-    if state.creator(user).is_none_or(|directory| directory == row.rules.checked_by) {
-        (last.groups, now.groups) = state.groups_around_row(user, &last.groups, &row.groups);
+    if state.creator(user).is_none() || user.rules.checked_by == row.rules.checked_by {
+        (last.groups, now.groups) = state.groups_around_row(user, &last.groups, row);
     }
     own.merged(&Rights::of_user(&last), &Rights::of_user(&now))
 }

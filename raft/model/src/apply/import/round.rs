@@ -60,7 +60,9 @@ impl PlannedRound {
     /// Checks a user whose row is imported. `merges` says that the user keeps its edits.
     pub fn check_imported(&self, user: &User, row: &ImportedUser, merges: bool) -> Result<(), Unapplied> {
         if merges {
-            return self.check(user, &super::merge::merged(&self.trial, user, row, self.wall).spec, &row.spec);
+            let own = super::merge::merged(&self.trial, user, row, self.wall).spec;
+            self.check(user, &own, &row.spec)?;
+            return self.check_mapped_groups(user, &own, &row.spec);
         }
         if row.spec.groups.is_empty() {
             // The user gets exactly the row.
@@ -114,6 +116,19 @@ impl PlannedRound {
         let mut unapplied = self.unapplied(user, &format!("{}: it would keep a revoked right", fields.join(", ")));
         unapplied.is_recorded &= !is_new;
         Err(unapplied)
+    }
+
+    /// Fails if the row and the groups of the user's server together would lift a restriction of either.
+    fn check_mapped_groups(&self, user: &User, own: &UserSpec, row: &UserSpec) -> Result<(), Unapplied> {
+        let Some(mapped) = self.trial.mapped_groups(user) else { return Ok(()) };
+
+        let fields = self.trial.lifted_fields(user, own, row, &mapped.groups);
+        if fields.is_empty() {
+            return Ok(());
+        }
+        let reason =
+            format!("{}: its row and its directory's groups would lift each other's limits", fields.join(", "));
+        Err(self.unapplied(user, &reason))
     }
 
     fn unapplied(&self, user: &User, reason: &str) -> Unapplied {

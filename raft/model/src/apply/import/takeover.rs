@@ -6,41 +6,55 @@ use crate::level::SEPARATE_SOURCES;
 use crate::{Name, State, User, UserSpec};
 
 impl State {
-    /// Returns the directory that has created a user and still checks it, unless an import has the user by now.
-    pub fn creator<'a>(&self, user: &'a User) -> Option<&'a str> {
-        let directory = user.rules.checked_by.as_str();
-        let has_answered = self.directory_users.get(&user.username).is_some_and(|row| row.directory == directory);
-
-        // Earlier levels have not recorded this. A takeover only narrows an admin's user.
-        let has_created = self.directory_shares.get(&user.username).is_none_or(|share| share.has_created);
+    /// Returns the directory that has or may have created a user, unless an import has the user by now.
+    pub(crate) fn creator(&self, user: &User) -> Option<&str> {
+        let answer = self.directory_users.get(&user.username)?;
+        let is_left_with_it = answer.given.rules.checked_by == user.rules.checked_by;
 
         let origin = self.origin(&user.username);
         let is_imported = origin.is_some_and(|origin| self.follows_source(&origin.source, &user.username));
-        (has_answered && has_created && !is_imported).then_some(directory)
+
+        let may_have_created = self.is_created_by_login(user) != Some(false);
+        (is_left_with_it && may_have_created && !is_imported).then_some(&answer.directory)
     }
 
-    /// Returns whether `source` may take over a user. Its planner also compares the names of the directories.
+    /// Returns whether a login has created the user. Earlier feature levels have not recorded that.
+    pub(crate) fn is_created_by_login(&self, user: &User) -> Option<bool> {
+        match self.directory_shares.get(&user.username) {
+            Some(share) => share.has_created,
+            None if self.directory_users.get(&user.username).is_some() => None,
+            None => Some(false),
+        }
+    }
+
+    /// Returns whether `source` may take over a user. Its planner also compares the row's `checked_by`.
     pub fn may_take_over(&self, source: &Name, user: &User) -> bool {
-        self.feature_level() >= SEPARATE_SOURCES
-            && self.creator(user).is_some()
-            && self.origin(&user.username).is_none_or(|origin| origin.source == *source)
+        let Some(directory) = self.creator(user).filter(|_| self.feature_level() >= SEPARATE_SOURCES) else {
+            return false;
+        };
+
+        // A lookup's user is checked by no directory. Without edits, the row simply replaces it.
+        let is_edited_lookup = directory == source.as_str() && !self.awaits_import(source, user);
+        let is_meant = !user.rules.checked_by.is_empty() || is_edited_lookup;
+        is_meant && self.origin(&user.username).is_none_or(|origin| origin.source == *source)
     }
 
-    /// Returns the values that a row replaces in a takeover. `checked_by` is the row's directory.
-    pub(super) fn created_values(&self, user: &User, checked_by: &str) -> Option<UserSpec> {
+    /// Returns the values that `row` replaces in a takeover.
+    pub(super) fn created_values(&self, user: &User, row: &UserSpec) -> Option<UserSpec> {
         if self.feature_level() < SEPARATE_SOURCES || self.creator(user).is_none() {
             return None;
         }
+        let given = &self.directory_users.get(&user.username)?.given;
 
-        let given = UserSpec { password_hash: None, ..self.directory_users.get(&user.username)?.given.clone() };
-        let is_server = self.mapped_groups(user).is_some() || self.has_unrecorded_groups(user);
-        if !is_server || checked_by != user.rules.checked_by {
-            return Some(UserSpec { status: crate::Status::Enabled, ..given });
+        // A lookup gave an earlier version of the row. A directory that no longer checks the user loses all it gave.
+        if user.rules.checked_by.is_empty() || user.rules.checked_by != row.rules.checked_by {
+            return Some(UserSpec { status: crate::Status::Enabled, password_hash: None, ..given.clone() });
         }
 
-        // A server restricts nothing but by groups, so each restriction is an admin's, even after a reset.
-        let mut values = UserSpec::new(given.home);
-        values.rules.checked_by = checked_by.into();
+        // Every restriction stays, whoever has made it. So does a home that an admin may have chosen.
+        let home = if self.is_created_by_login(user) == Some(true) { &given.home } else { &row.home };
+        let mut values = UserSpec::new(home.clone());
+        values.rules.checked_by.clone_from(&user.rules.checked_by);
         Some(values)
     }
 }

@@ -27,7 +27,7 @@ impl State {
         if let Some(name) = after_import
             && self.source(name).is_none_or(|source| source.effective_run() == 0)
         {
-            return Err(refusal(name, "has yet to run"));
+            return Err(refusal(name, "has yet to run: run it, or remove after_import"));
         }
 
         for source in self.sources() {
@@ -49,7 +49,7 @@ impl State {
         } else if self.import_failure(&source.name).is_some() {
             Some("has failed in its last round")
         } else if self.source_directory(&source.name).is_some_and(|row| row.has_waiting_rows) {
-            Some("has rows without a user: fix or remove the refused rows, and run it again")
+            Some("has rows without a user: run it until no new row is refused or undone")
         } else {
             None
         }

@@ -4,7 +4,7 @@ use crate::apply::tenancy::{self, Change, Writer};
 use crate::apply::{Scope, import};
 use crate::level::DELEGATION;
 use crate::record::tenancy::StatusLock;
-use crate::{ImportedValues, Status, User, UserSpec, Username};
+use crate::{ImportedValues, Status, User, UserPatch, UserSpec, Username};
 
 /// Sets or removes the lock that keeps a tenant from enabling a user.
 pub(super) fn record_lock(scope: &mut Scope<'_>, Change { username, before, spec, .. }: Change<'_>) {
@@ -24,7 +24,11 @@ pub(super) fn record_lock(scope: &mut Scope<'_>, Change { username, before, spec
 }
 
 /// Keeps a directory, an import and a tenant from enabling a user whom first they and then an admin have disabled.
-pub(super) fn keep_disabled(scope: &mut Scope<'_>, user: &User) {
+pub(super) fn keep_disabled(scope: &mut Scope<'_>, user: &User, patch: &UserPatch) {
+    if *patch != (UserPatch { status: Some(Status::Disabled), ..UserPatch::default() }) {
+        return;
+    }
+
     if let Some(mut row) = scope.state.last_answer(user).filter(|row| row.given.status == Status::Disabled).cloned() {
         (row.given.status, row.unedited_revision) = (Status::Enabled, 0);
         scope.put(row);

@@ -205,6 +205,99 @@ fn a_mapped_primary_group_neither_widens_a_row_nor_loses_its_restriction() {
 }
 
 #[test]
+fn a_row_that_turns_read_only_makes_the_mapped_primary_group_a_secondary_one() {
+    let mut world = cluster(SEPARATE_SOURCES);
+    put_group(&mut world, "b", |group| group.settings.permissions = only(Permission::Any));
+    ldap(&mut world, "B").unwrap();
+
+    for _ in 0..2 {
+        round(&mut world, UserSpec { permissions: only(Permission::List), ..values(Status::Enabled, "") });
+        assert_eq!(*world.state.user(&name("ann")).unwrap().permissions, only(Permission::List));
+    }
+
+    ldap(&mut world, "").unwrap();
+    assert_eq!(stored(&world).groups, []);
+}
+
+#[test]
+fn a_mapped_group_allows_no_more_than_the_row_except_in_its_own_folders() {
+    let mut world = cluster(SEPARATE_SOURCES);
+    let writes_in = |path: &str| rights::Permissions::from([(path.to_owned(), vec![Permission::Any])]);
+    let folder = FolderSpec { root: Some(crate::world::root("drop")), ..FolderSpec::default() };
+    world.run(Command::PutFolder(Put { name: kept("drop"), expected: WriteCondition::Absent, spec: folder })).unwrap();
+    put_group(&mut world, "a", |group| group.settings.filters.allowed_ip = vec!["10.0.0.0/8".into()]);
+    put_group(&mut world, "b", |group| group.settings.permissions = writes_in("/in"));
+    put_group(&mut world, "c", |group| {
+        group.virtual_folders = group_spec(&["drop"]).virtual_folders;
+        group.settings.permissions = writes_in("/drop");
+    });
+
+    let mut row = UserSpec { permissions: only(Permission::List), ..values(Status::Enabled, "") };
+    row.filters.allowed_ip = vec!["192.0.2.0/24".into()];
+    round(&mut world, row);
+
+    let user = world.state.user(&name("ann")).unwrap();
+    let placed = GROUPS.map(|group| world.state.place_groups(user, groups(group)));
+    assert_eq!(placed, [Err(vec!["allowed_ip"]), Err(vec!["permissions"]), Ok(groups("c"))]);
+
+    // An admin's own address is added to those of the group.
+    round(&mut world, values(Status::Enabled, ""));
+    let filters = Filters { allowed_ip: vec!["192.0.2.1/32".into()], ..Filters::default() };
+    world.update("ann", UserPatch { filters: Some(filters), ..UserPatch::default() }).unwrap();
+    assert_eq!(world.state.place_groups(world.state.user(&name("ann")).unwrap(), groups("a")), Ok(groups("a")));
+}
+
+#[test]
+fn a_disabling_beside_another_edit_counts_unless_it_only_repeats_the_whole_user() {
+    let mut world = cluster(SEPARATE_SOURCES);
+    round(&mut world, values(Status::Disabled, ""));
+
+    let repeated = UserSpec { max_sessions: 3, ..stored(&world) };
+    world.update("ann", repeated.into()).unwrap();
+    round(&mut world, values(Status::Enabled, ""));
+    assert_eq!(stored(&world).status, Status::Enabled);
+
+    round(&mut world, values(Status::Disabled, ""));
+
+    let patch = UserPatch { status: Some(Status::Disabled), description: Some("fraud".into()), ..UserPatch::default() };
+    world.update("ann", patch).unwrap();
+    round(&mut world, values(Status::Enabled, ""));
+
+    assert_eq!(stored(&world).status, Status::Disabled);
+}
+
+#[test]
+fn a_takeover_only_narrows_a_user_whom_an_admin_may_have_added_at_an_earlier_level() {
+    let mut world = cluster(IMPORT_REVOCATIONS);
+    let home = crate::world::root("elsewhere");
+    let added = UserSpec { home, quota_size: 5, permissions: only(Permission::List), ..values(Status::Enabled, "") };
+    world.create("ann", added.clone());
+    ldap(&mut world, "").unwrap();
+
+    world.run(Command::RaiseFeatureLevel(SEPARATE_SOURCES)).unwrap();
+    ldap(&mut world, "").unwrap();
+    round(&mut world, values(Status::Enabled, "a"));
+
+    assert_eq!(stored(&world), UserSpec { groups: groups("a"), ..added });
+}
+
+#[test]
+fn an_edited_user_of_a_lookup_follows_its_row() {
+    let mut world = cluster(SEPARATE_SOURCES);
+    let row = |status| UserSpec { status, ..UserSpec::new(crate::world::root("homes/ann")) };
+    let spec = row(Status::Enabled);
+    let answer =
+        DirectoryAnswer { directory: "old".into(), username: name("ann"), expected_revision: None, spec, sealed: None };
+    world.run(Command::Directory(DirectoryCommand::Answer(Box::new(answer)))).unwrap();
+    world.update("ann", UserPatch { quota_size: Some(5), ..UserPatch::default() }).unwrap();
+    assert_eq!(world.state.awaiting_import(&kept("old")).count(), 1);
+
+    round(&mut world, row(Status::Disabled));
+
+    assert_eq!(stored(&world), UserSpec { quota_size: 5, ..row(Status::Disabled) });
+}
+
+#[test]
 fn a_takeover_keeps_what_an_admin_has_restricted_even_after_a_reset() {
     let mut world = cluster(SEPARATE_SOURCES);
     ldap(&mut world, "b").unwrap();
@@ -233,6 +326,7 @@ fn a_created_user_is_disabled_until_its_row_can_be_imported() {
     for step in [RunStep::Show, disable.clone(), disable, RunStep::Finish] {
         world.step(step).unwrap();
     }
+    world.run(Command::Directory(DirectoryCommand::Reset(name("ann")))).unwrap();
     ldap(&mut world, "b").unwrap();
     assert_eq!(stored(&world), values(Status::Disabled, "b"));
 

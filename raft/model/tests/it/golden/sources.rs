@@ -1,0 +1,48 @@
+//! Pins the encoding and the results of what feature level 15 added for users with several sources.
+
+use flotilla_model::command::*;
+use flotilla_model::*;
+
+use super::full_history::hex;
+use super::{entry, hold_against_golden};
+use crate::world::*;
+
+fn mapped_answer() -> Command {
+    let mut spec = spec("u");
+    spec.rules.checked_by = "corp".into();
+
+    let answer =
+        DirectoryAnswer { directory: "corp".into(), username: name("u"), expected_revision: None, spec, sealed: None };
+    let identified =
+        IdentifiedAnswer { answer, entry: None, cases: vec![['u', 'U']], credentials: HookCredentials::default() };
+    let mapped = MappedGroups { groups: Vec::new(), has_mappings: true };
+    Command::Directory(DirectoryCommand::Mapped(Box::new(identified), mapped))
+}
+
+#[test]
+fn the_records_of_separate_sources_stay_the_same() {
+    let mut world = World::new(1);
+    world.run(Command::RaiseFeatureLevel(level::SEPARATE_SOURCES)).unwrap();
+
+    let patch = UserPatch { status: Some(Status::Disabled), ..UserPatch::default() };
+    let begin = BeginRun { source: kept("old"), plan: [1; 32], follows: 0, to_create: 0, sealed_key: vec![1] };
+    let step = RunStep::NoteDirectory { directory: "corp".into(), has_waiting_rows: true };
+    let commands = [
+        mapped_answer(),
+        Command::UpdateUser(UpdateUser { username: name("u"), expected_revision: None, patch }),
+        Command::BeginRun(begin),
+        Command::AdvanceRun(AdvanceRun { source: kept("old"), run: 0, step }),
+    ];
+
+    let mut now = String::new();
+    for command in commands {
+        world.run(command.clone()).unwrap();
+        now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry(command).encode()));
+    }
+
+    let removal = RunStep::RemoveListEntry { range: "192.0.2.0/24".parse().unwrap(), revision: 1 };
+    let parties = [Party::Admin, Party::Tenant, Party::Import, Party::Directory];
+    now += &format!("{}\n", hex(&codec::encode(&(removal, parties))));
+
+    hold_against_golden("separate_sources.txt", &now, "the stored bytes or the behaviour of level 15 have changed");
+}
