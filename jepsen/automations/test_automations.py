@@ -1,12 +1,12 @@
 """Automations with real clients, a real mail server and real stores: what fires, what moves, and who is told."""
 
+import contextlib
 import json
 import os
 import random
 import re
 import shlex
 import signal
-import time
 from pathlib import Path
 
 import pytest
@@ -157,6 +157,21 @@ def test_an_odd_name_moves_unchanged_and_stays_text(user_with):
     assert [inbox.name in mail.get_content() for mail in [to_user, to_ops]] == [False, True]
 
 
+@contextlib.contextmanager
+def deferring_digests(mail, until):
+    """Defers each mail that lacks the text `until`. A runner that lags would otherwise send a digest in parts."""
+    take = mail.handle_DATA
+
+    async def take_or_defer(server, session, envelope):
+        return await take(server, session, envelope) if until in envelope.content else "451 wait for the rest"
+
+    mail.handle_DATA = take_or_defer
+    try:
+        yield
+    finally:
+        del mail.handle_DATA
+
+
 def test_mail_is_retried_and_one_dead_address_gives_up_no_job(user):
     mail, (busy, unheard, refusing) = user.cluster.mail, [address() for _ in range(3)]
     mail.answers |= {busy: ["451 later"], unheard: [None], refusing: ["550 no such mailbox"]}
@@ -165,10 +180,10 @@ def test_mail_is_retried_and_one_dead_address_gives_up_no_job(user):
     for number in range(120):
         client.write(str(number), b"x")
     orders.await_problem("mail server")
-    last = user.cluster.get(f"events?username={user.name}&kind=upload&limit=500")["events"][-1]
-    soon(lambda: orders.cli("test")["count"] == 120 and time.time() * 1000 > last["timestamp"] + 1000)
-    mail.start()
-    soon(lambda: orders.status()["owed"] == 0, 60)
+    soon(lambda: orders.cli("test")["count"] == 120)
+    with deferring_digests(mail, until=b"And 20 more."):
+        mail.start()
+        soon(lambda: orders.status()["owed"] == 0)
     (refusal,) = orders.status()["refused_addresses"]
     assert (refusing in refusal, "no such mailbox" in refusal, orders.status()["given_up"]) == (True, True, 0)
     assert [len(mail.to(one)) for one in [busy, unheard, refusing]] == [1, 2, 0]
