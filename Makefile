@@ -7,7 +7,7 @@ CARGO ?= cargo
 .PHONY: suite-programs bench-programs gate-programs gate-needs gate-pytest test-gate test-boot lint-console
 .PHONY: test-console screenshot test-stores lint-java test-ftp test-uploads test-accounts test-clients test-shares
 .PHONY: bench-stores ssh-audit suites join-million import-million bench jepsen jepsen-smoke test-long soak mutants sim
-.PHONY: sim-program sim-gate sim-replay sim-mutants test-jobs
+.PHONY: sim-program sim-gate sim-replay sim-mutants test-jobs test-procedures
 
 MAIN_TARGETS = dev test verify check fix book audit dist
 help:            ## this text
@@ -195,6 +195,12 @@ test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and 
 test-jobs: test-needs test-programs ## partners' jobs with real programs and faults, judged by exit codes and files, beside sshd (two minutes)
 	jepsen/pytest.sh jobs $(TARGET)/debug/flotilla $(TARGET)/tmp -m 'not long' --numprocesses 2 --dist worksteal $(ARGS)
 
+# The upgrade begins with this commit, which is release 0.3.0. RELEASED_BIN names a program that is already built.
+RELEASED = e67a54c6
+test-procedures: test-needs test-programs ## the manual's steps for growing, replacing a node, a restore and an upgrade, under systemd (root on Debian; 6 minutes)
+	set -e; released=$${RELEASED_BIN:-$$(jepsen/scripts/build-release.sh $(RELEASED) $(TARGET))}; \
+	  RELEASED_BIN=$$(realpath -e "$$released") jepsen/pytest.sh procedures $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+
 SUITES ?= accounts automations folders imports logins portal rules
 test-accounts: test-needs test-programs ## users, automations, folders, imports, logins, the portal and rules, with real clients and servers (SUITES=portal: one of them)
 	jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
@@ -260,7 +266,7 @@ jepsen-smoke: test-programs ## the gate's fault run of some two minutes: three n
 # whereas CI uses fixed ones.
 LONG ?= 600
 NEW_SEED := $(shell date +%s)
-test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the largest models, the stores' faults, then the simulation and a run with all faults for LONG seconds each
+test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the largest models, the stores' faults, the manual's procedures, then the simulation and a run with all faults for LONG seconds each
 	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
 	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
 	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
@@ -268,6 +274,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds o
 	$(NEXTEST) --profile models --filterset '$(LARGE_MODELS)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
 	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads test-jobs ARGS="-m ''"
+	$(MAKE) test-procedures ARGS=
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 

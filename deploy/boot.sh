@@ -8,15 +8,16 @@
 #   boot.sh PACKAGE.deb|BINARY      KEEP=1 leaves the folder behind
 #                                   BOOT_IF_POSSIBLE=1 passes with a notice if this host cannot boot machines
 #   boot.sh install                 installs the required packages
+#   boot.sh debian                  only prints the path of the Debian file system, for other tests
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-given=${1:?usage: boot.sh PACKAGE.deb|BINARY|install}
+given=${1:?usage: boot.sh PACKAGE.deb|BINARY|install|debian}
 if [ "$given" = install ]; then
   type systemd-nspawn mmdebstrap ip haproxy sftp mkfs.ext4 curl openssl >/dev/null 2>&1 && exit
   apt-get update -qq
   exec apt-get install -y -qq --no-install-recommends systemd-container mmdebstrap iproute2 haproxy openssh-client e2fsprogs curl openssl
 fi
-given=$(realpath "$given")
+[ "$given" = debian ] || given=$(realpath "$given")
 cache=${BOOT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla-boot}
 work=$(mktemp -d "${TMPDIR:-/tmp}/flotilla-boot-XXXXXX")
 chmod 755 "$work"
@@ -50,7 +51,7 @@ trap cleanup EXIT
 base=$cache/debian-1
 small_debian() { # Builds the cached Debian file system once, from this host's package sources.
   [ -d "$base" ] && return
-  say "making a small Debian"
+  say "making a small Debian" >&2
   mkdir -p "$cache"
   rm -rf --one-file-system "$base.new"
   apt-config dump | grep '^Acquire::' >"$work/apt.conf" || true
@@ -143,6 +144,7 @@ if [ -n "${BOOT_IF_POSSIBLE:-}" ] && ! can_boot 2>"$work/refused"; then
   exit
 fi
 case $given in
+  debian) echo "$base"; exit ;;
   *.deb) cp "$given" "$work/flotilla.deb" ;;
   *) PACKING=none "$here/debian/build.sh" "$given" "$work/package" >/dev/null 2>&1; mv "$work"/package/*.deb "$work/flotilla.deb" ;;
 esac

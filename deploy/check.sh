@@ -160,10 +160,9 @@ fi
 procedures
 if [ -n "${FLOTILLA:-}" ]; then with lintian "debian: package" package
 else skip "debian: package" "give FLOTILLA=path of a release binary"; fi
-if [ -z "${FLOTILLA:-}" ]; then skip "docs/three-machines.sh, boot.sh" "give FLOTILLA=path of a binary"
-elif [ "$(id -u)" != 0 ]; then skip "docs/three-machines.sh, boot.sh" "network namespaces need root"
+if [ -z "${FLOTILLA:-}" ]; then skip boot.sh "give FLOTILLA=path of a binary"
+elif [ "$(id -u)" != 0 ]; then skip boot.sh "network namespaces need root"
 else
-  with haproxy "docs/three-machines.sh: installed, lost, replaced, upgraded, restored" ../docs/three-machines.sh "$FLOTILLA"
   with systemd-nspawn "boot.sh: the package under systemd, without storage, without power" ./boot.sh "$FLOTILLA"
 fi
 [ $skipped = 0 ] || echo "$skipped not checked"

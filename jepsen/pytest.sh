@@ -48,6 +48,17 @@ case $suites in
     fi
     install_stores
     ;;
+  procedures)
+    "$here/../deploy/boot.sh" install
+    SMALL_DEBIAN=$("$here/../deploy/boot.sh" debian)
+    if [ ! -d "$SMALL_DEBIAN" ]; then
+      echo "$SMALL_DEBIAN"
+      exit
+    fi
+    export SMALL_DEBIAN
+    wrapper=(unshare --mount --net)
+    options+=(--timeout 600)
+    ;;
   shares)
     wrapper=("$here/shares/bed.sh" "$TOOLS")
     options=(--verbose --reruns 0 --timeout 1200)
