@@ -14,6 +14,8 @@ MARKER = ".flotilla/marker"
 # A node renews the marker's times at this age.
 MARKER_SECONDS = 600
 BLOCK = 4096
+# The blocks that ext4 reserves for root keep the server itself working.
+FILL = "fallocate -l 5G /var/tmp/filler || cat /dev/zero >>/var/tmp/filler || true"
 
 
 @contextlib.contextmanager
@@ -109,8 +111,7 @@ def test_a_full_export_refuses_uploads_and_costs_no_file(bed, client):
         partner.upload("spare", b"old")
         before = bed.server.digests(f"/files/{user}")
 
-        # The blocks that ext4 reserves for root keep the server itself working.
-        bed.server.run_as(OFFICE, "fallocate -l 5G /var/tmp/filler || cat /dev/zero >>/var/tmp/filler || true")
+        bed.server.run_as(OFFICE, FILL)
         try:
             for name in ["new", "kept"]:
                 with pytest.raises(Refused):
@@ -123,3 +124,25 @@ def test_a_full_export_refuses_uploads_and_costs_no_file(bed, client):
 
         partner.upload("new", large)
     assert bed.server.sizes(f"/files/{user}") == {"kept": 3, "new": len(large)}
+
+
+@pytest.mark.parametrize("kind", ["nfs4", "nfs3", "smb"])
+def test_a_full_export_can_be_emptied_without_a_staging_folder(bed):
+    user = bed.add_user("--quota-size", "10MiB")
+    home = f"/files/{user}"
+    bed.server.run(f"cd {home}; mkdir in; echo old >in/order; echo old >kept; chown -R smb:smb .")
+    with contextlib.closing(Paramiko(user)) as partner:
+        assert partner.sftp.read("kept") == b"old\n"
+        try:
+            for remove, path in [(partner.remove, "in/order"), (partner.sftp.rmdir, "in")]:
+                bed.server.run("sync")
+                bed.server.run_as(OFFICE, FILL)
+                bed.server.run_as(OFFICE, "sync; while mktemp -d /var/tmp/filler-XXXXXX; do :; done")
+                with pytest.raises(OSError):
+                    partner.sftp.mkdir("new")
+                remove(path)
+        finally:
+            bed.server.run("rm -r /var/tmp/filler*; sync")
+
+    assert bed.server.sizes(home) == {"kept": 4}
+    soon(lambda: bed.json("quota", "show", user)["used_size"] == 4)

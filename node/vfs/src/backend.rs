@@ -220,6 +220,8 @@ pub trait Parts: Send + Sync {
     async fn list(&self, guard: &GuardRef) -> VfsResult<Vec<String>>;
     /// Deletes an interrupted upload without freeing its quota. Succeeds if it is already gone.
     async fn unlink(&self, file: &str, guard: &GuardRef) -> VfsResult<()>;
+    /// Like [`Self::unlink`], for an upload that is still in the staging folder of the living `epoch`.
+    async fn unlink_staged(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
 }
 
 /// A predicate for whether an epoch (one lease of a node) has ended, so that no more uploads begin under it.
@@ -313,7 +315,8 @@ pub trait Root: Send + Sync + 'static {
         Err(VfsError::Unsupported("resuming an upload"))
     }
     /// Removes a file or symlink by moving it into the hidden staging folder of `epoch`, where the caller measures it
-    /// to free its quota. An error after the move is [`VfsError::Taken`].
+    /// to free its quota. An error after the move is [`VfsError::Taken`]. Without room for the move, the file is unlinked
+    /// directly ([`CapturedFile::needs_scan`]).
     ///
     /// With [`Durability::Close`] the parent folder is synced before this returns. Otherwise it is synced before the
     /// file is measured, because only a durable removal may free quota.
@@ -519,6 +522,10 @@ pub trait CapturedFile: Send + Sync {
     /// Returns whether another program is known to have stored the file. If so, it may never have been charged to the
     /// quota.
     fn is_foreign(&self) -> bool {
+        false
+    }
+    /// Returns whether the file was deleted unmeasured, so that only a scan can free its quota (protocol rule 6.5).
+    fn needs_scan(&self) -> bool {
         false
     }
     /// Syncs the file's former folder, deletes the file and returns the quota that this frees (protocol rules 6.1 and

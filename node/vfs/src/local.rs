@@ -69,6 +69,7 @@ mod stat;
 mod symlink;
 mod system;
 mod temporary_names;
+mod uncaptured;
 mod walk;
 mod writers;
 

@@ -42,6 +42,14 @@ pub(super) async fn rescue(
     for noted in state.noted_uploads(account).iter().filter(|noted| noted.length > 0) {
         match parts.set_aside(&noted.file, epoch.0, guard).await {
             Err(VfsError::NotFound) => {}
+            // The fence then deletes the part. Nobody could remove a file of the account while the fence waited for room.
+            Err(VfsError::NoSpace) => {
+                tracing::warn!(
+                    sender = "fence",
+                    account = account.0,
+                    "a full storage has no room to keep a cut upload"
+                );
+            }
             moved => moved?,
         }
     }

@@ -37,6 +37,10 @@ impl CapturedFile for PlaintextSizes<Box<dyn CapturedFile>> {
         self.0.is_stored()
     }
 
+    fn needs_scan(&self) -> bool {
+        self.0.needs_scan()
+    }
+
     async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>> {
         let claim = self.0.measure_and_unlink(guard).await?;
         Ok(claim.map(|claim| CreditClaim { bytes: content_size(claim.bytes), ..claim }))

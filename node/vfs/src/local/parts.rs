@@ -11,6 +11,7 @@ use super::capture::LocalCapture;
 use super::fence::each_name;
 use super::file::LocalFile;
 use super::internal_dir::{enter, enter_or_make};
+use super::place::unlink_if_present;
 use super::root::OpenRoot;
 use super::staged::StagedFile;
 use super::system::{guarded, identity, inode_name, stat_of, vfs_error};
@@ -62,6 +63,22 @@ impl LocalParts {
                 .try_for_each(|folder| guarded(guard, || rustix::fs::fsync(folder)))?;
         }
         self.move_durably(file, &staging, &parts, guard)
+    }
+
+    fn remove_now(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn CapturedFile>> {
+        let parts = self.folder(guard)?;
+
+        match self.capture(file, &parts, epoch, guard) {
+            Ok(captured) => Ok(Box::new(captured)),
+            Err(VfsError::NoSpace) => Ok(Box::new(self.shared.unlink_uncaptured((&parts, file.as_bytes()), guard)?)),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn capture(&self, file: &str, parts: &OwnedFd, epoch: u64, guard: &GuardRef) -> VfsResult<LocalCapture> {
+        let staging = self.shared.staging(self.account, epoch, guard)?;
+        self.move_durably(file, parts, &staging.folder, guard)?;
+        Ok(LocalCapture::new(staging, Some(file.to_owned()), Vec::new()))
     }
 
     /// Fetches a part that a failing storage has kept its node from moving out of staging (protocol rule 11.3).
@@ -116,12 +133,15 @@ impl Parts for LocalParts {
     }
 
     async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn CapturedFile>> {
-        let catch = move |parts: &Self, file: &str, guard: &GuardRef| {
+        self.run(file, guard, move |parts, file, guard| parts.remove_now(file, epoch, guard)).await
+    }
+
+    async fn unlink_staged(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        let unlink = move |parts: &Self, file: &str, guard: &GuardRef| {
             let staging = parts.shared.staging(parts.account, epoch, guard)?;
-            parts.move_durably(file, &parts.folder(guard)?, &staging.folder, guard)?;
-            Ok(LocalCapture::new(staging, Some(file.to_owned()), Vec::new()))
+            unlink_if_present(guard, (&staging.folder, file.as_bytes()))
         };
-        Ok(Box::new(self.run(file, guard, catch).await?))
+        self.run(file, guard, unlink).await
     }
 
     async fn list(&self, guard: &GuardRef) -> VfsResult<Vec<String>> {
@@ -157,6 +177,7 @@ impl OpenRoot {
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<Arc<StagedFile>> {
+        self.shared.probed_features()?;
         let (target, staging) = (self.target(path, guard)?, self.staging(epoch, guard)?);
         let parts = LocalParts { shared: self.shared.clone(), account: self.account };
         let file = match parts.open_now(validate_name(name)?, guard) {

@@ -1,7 +1,9 @@
 //! Removes a file or symlink by moving it into a hidden staging folder. It is measured there, so the freed quota is
-//! that of exactly the removed file.
+//! that of exactly the removed file. A full storage may have no room for that, and the file is then unlinked directly.
 
-use crate::{Durability, FileKind, GuardRef, VfsError, VfsResult};
+use std::sync::Arc;
+
+use crate::{CapturedFile, Durability, FileKind, GuardRef, VfsError, VfsResult};
 
 use super::capture::LocalCapture;
 use super::exchange::keep_aside;
@@ -17,24 +19,54 @@ impl OpenRoot {
         epoch: u64,
         durability: Durability,
         guard: &GuardRef,
-    ) -> VfsResult<LocalCapture> {
+    ) -> VfsResult<Box<dyn CapturedFile>> {
         let resolved = self.resolve(path, Access::Sync, guard)?;
         if kind(&resolved.stat(guard)?) == FileKind::Directory {
             return Err(VfsError::IsDirectory);
         }
-        let staging = self.staging(epoch, guard)?;
-        let name = staging.fresh_name('c');
-        self.shared.fs_kind.rename_to_unused(guard, resolved.place(), (&staging.folder, name.as_bytes())).map_err(
-            |error| match error {
-                VfsError::NotFound => staging.missing_error(guard),
-                other => other,
-            },
-        )?;
+
+        let (staging, name) = match self.move_to_staging(&resolved, epoch, guard) {
+            Err(VfsError::NoSpace) => return self.remove_uncaptured(&resolved, durability, guard),
+            moved => moved?,
+        };
         let settled = self.finish_removal(&resolved, &staging, &name, durability, guard);
         if matches!(settled, Err(VfsError::IsDirectory)) {
             return Err(VfsError::IsDirectory);
         }
-        LocalCapture::new(staging, Some(name), vec![resolved.folder]).after_sync(settled, durability)
+
+        let captured = LocalCapture::new(staging, Some(name), vec![resolved.folder]);
+        Ok(Box::new(captured.after_sync(settled, durability)?))
+    }
+
+    /// Returns the staging folder, and the entry's name there.
+    fn move_to_staging(
+        &self,
+        resolved: &ResolvedPath,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<(Arc<StagingFolder>, String)> {
+        let staging = self.staging(epoch, guard)?;
+        let name = staging.fresh_name('c');
+
+        match self.shared.fs_kind.rename_to_unused(guard, resolved.place(), (&staging.folder, name.as_bytes())) {
+            Ok(()) => Ok((staging, name)),
+            Err(VfsError::NotFound) => Err(staging.missing_error(guard)),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn remove_uncaptured(
+        &self,
+        resolved: &ResolvedPath,
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<Box<dyn CapturedFile>> {
+        let removed = self.shared.unlink_uncaptured(resolved.place(), guard)?;
+
+        match self.shared.sync_if_durable(&resolved.folder, durability, guard) {
+            Ok(()) => Ok(Box::new(removed)),
+            Err(after) => Err(removed.into_error(after)),
+        }
     }
 
     fn finish_removal(

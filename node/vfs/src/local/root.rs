@@ -206,8 +206,7 @@ impl Root for LocalRoot {
         guard: &GuardRef,
     ) -> VfsResult<Box<dyn CapturedFile>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        let captured = self.run(durability, move || root.get(&guard)?.remove(&path, epoch, durability, &guard)).await?;
-        Ok(Box::new(captured))
+        self.run(durability, move || root.get(&guard)?.remove(&path, epoch, durability, &guard)).await
     }
 
     async fn rename(

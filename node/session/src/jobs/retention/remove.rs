@@ -58,7 +58,15 @@ pub(super) async fn file(session: &Session, tree: &Tree<'_>, path: &VPath) -> Re
     }
     let work = mount.begin().await?;
     let change = mount.begin_change(&work).await?;
-    if !Claim::take_marked(&mount, &change, path, &seen, mark(&seen)).await?.remove().await? {
+    let claim = if former.is_some() {
+        // A second rename would need room, which a full storage may lack.
+        let claim = Claim::in_place(&mount, &change, path, &seen);
+        claim.check_unwritten(Writers::Sessions).await?;
+        claim
+    } else {
+        Claim::take_marked(&mount, &change, path, &seen, mark(&seen)).await?
+    };
+    if !claim.remove().await? {
         return Err(FileError::NotFound);
     }
     report(&mount, former.as_ref().unwrap_or(path), &seen).await

@@ -68,7 +68,7 @@ impl<'a> Claim<'a> {
         Claim { mount, change, seen, original, path: side_path(original, mark) }
     }
 
-    /// Claims a file whose name no client can use, so that it need not be renamed.
+    /// Claims a file that is aside already, or whose name no client can use, so that it need not be renamed.
     pub fn in_place(mount: &'a Mount, change: &'a Change<'a>, path: &'a VPath, seen: &'a FileStat) -> Self {
         Claim { mount, change, seen, original: path, path: path.clone() }
     }

@@ -160,6 +160,9 @@ impl Mount {
         mut measuring: CaptureGuard,
         captured: Box<dyn CapturedFile>,
     ) {
+        if captured.needs_scan() {
+            return self.note_uncredited();
+        }
         if captured.is_foreign() && self.session.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
             return self.note_uncredited();
         }

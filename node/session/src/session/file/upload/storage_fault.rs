@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flotilla_vfs::VfsResult;
+use flotilla_vfs::{VfsError, VfsResult};
 
 use super::Upload;
 use super::note::NoteState;
@@ -79,10 +79,18 @@ async fn move_when_possible(mount: Mount, file: String) -> Result<(), FileError>
             return Ok(());
         }
 
-        match mount.parts()?.set_aside(&file, mount.session.epoch(), &mount.session.lease_guard()).await {
+        let is_unwanted = noted.is_none_or(|noted| !noted.has_file());
+        let guard = mount.session.lease_guard();
+        match mount.parts()?.set_aside(&file, mount.session.epoch(), &guard).await {
+            // This file may be the one that fills the storage.
+            Err(VfsError::NoSpace) if is_unwanted => {
+                mount.parts()?.unlink_staged(&file, mount.session.epoch(), &guard).await?;
+                mount.note_uncredited();
+                return Ok(());
+            }
             Err(error) if error.is_storage_fault() => {}
             // If the session has ended, the next scan deletes a part without a note.
-            Ok(()) if noted.is_none_or(|noted| !noted.has_file()) => return mount.delete_part(&file).await,
+            Ok(()) if is_unwanted => return mount.delete_part(&file).await,
             moved => return Ok(moved?),
         }
     }
