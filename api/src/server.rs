@@ -7,7 +7,7 @@ mod limiter;
 mod local;
 mod tls;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +37,9 @@ use crate::{grpc, requests, rest};
 /// for nodes to confirm that they closed revoked sessions.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(12);
 
+/// Returns whether an address is that of a trusted proxy.
+type ProxyCheck = Arc<dyn Fn(IpAddr) -> bool + Send + Sync>;
+
 /// The listener settings of an [`ApiServer`].
 pub struct Config {
     /// The address of the admin listener. Loopback clients can read metrics without a token.
@@ -45,6 +48,8 @@ pub struct Config {
     pub tls: Option<Arc<Tls>>,
     /// The address of an extra listener that serves only health checks.
     pub health: Option<SocketAddr>,
+    /// Finds the proxies that may begin a check on that listener with a PROXY header.
+    pub health_proxies: Option<ProxyCheck>,
     /// The path of the local Unix socket, if any (see `local.rs`).
     pub local: Option<PathBuf>,
     /// The routes of the web console. Only the admin listener serves them.
@@ -56,7 +61,15 @@ pub struct Config {
 impl Config {
     /// Returns the settings for a single listener without TLS, console or proxies.
     pub fn new(listen: SocketAddr) -> Config {
-        Config { listen, tls: None, health: None, local: None, console: None, proxies: TrustedProxies::default() }
+        Config {
+            listen,
+            tls: None,
+            health: None,
+            health_proxies: None,
+            local: None,
+            console: None,
+            proxies: TrustedProxies::default(),
+        }
     }
 }
 
@@ -110,7 +123,14 @@ impl ApiServer {
             Some(address) => {
                 let listener = bind("health.listen", address).await?;
                 let proxies = TrustedProxies::default();
-                Some(HttpListener { listener, router: plain, tls: None, proxies, timeouts: Timeouts::SHORT })
+                Some(HttpListener {
+                    listener,
+                    router: plain,
+                    tls: None,
+                    proxies,
+                    may_send_header: config.health_proxies,
+                    timeouts: Timeouts::SHORT,
+                })
             }
             None => None,
         };
@@ -120,6 +140,7 @@ impl ApiServer {
             router: admin,
             tls: config.tls,
             proxies: config.proxies,
+            may_send_header: None,
             timeouts: Timeouts::DEFAULT,
         };
         Ok(ApiServer { admin, health, local, shutdown, service })

@@ -669,8 +669,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: flotilla}
             exp_annotations:
-              summary: A restore has stopped 2 automations
-              description: For each, use `flotilla automation run`, and then `update --enable` or `update --disable`.
+              summary: A restore has stopped automations or removals
+              description: Check the retention rules, and run `flotilla cluster allow-removals`. For each automation, use `flotilla automation run`, and then `update --enable` or `update --disable`.
       - {eval_time: 15m, alertname: FlotillaAutomationMailRefused, exp_alerts: []}
       - eval_time: 5m
         alertname: FlotillaAutomationMailRefused
@@ -692,6 +692,20 @@ tests:
       - {series: 'flotilla_automations_stopped{instance="n1",job="flotilla"}', values: '2x9 0x9'}
       - {series: 'flotilla_automation_addresses_refused{instance="n1",job="flotilla"}', values: '2x9 0x9'}
       - {series: 'flotilla_clock_jump_seconds{instance="n1",job="flotilla"}', values: '7200x9 0x9'}
+  - name: a restore has stopped only removals (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 15m, alertname: FlotillaAutomationStopped, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaAutomationStopped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: A restore has stopped automations or removals
+              description: Check the retention rules, and run `flotilla cluster allow-removals`. For each automation, use `flotilla automation run`, and then `update --enable` or `update --disable`.
+    input_series:
+      - {series: 'flotilla_automations_stopped{instance="n1",job="flotilla"}', values: '0x19'}
+      - {series: 'flotilla_removals_stopped{instance="n1",job="flotilla"}', values: '1x9 0x9'}
   - name: automations name removed users until they are changed (written series)
     interval: 1m
     alert_rule_test:
@@ -757,6 +771,34 @@ tests:
               description: Without it, transfers fail. Mount the share anew with that option.
     input_series:
       - {series: 'flotilla_mount_option_missing{harm="transfers fail",instance="n1",job="flotilla",option="hard",storage="files"}', values: '1x9 0x9'}
+  - name: a storage takes no upload for a while (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 3m, alertname: FlotillaStorageUnwritable, exp_alerts: []}
+      - {eval_time: 18m, alertname: FlotillaStorageUnwritable, exp_alerts: []}
+      - eval_time: 8m
+        alertname: FlotillaStorageUnwritable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: flotilla, instance: n1, storage: files}
+            exp_annotations:
+              summary: The storage files takes no upload from n1
+              description: It may be read-only, full or out of inodes. `flotilla cluster status` says why.
+    input_series:
+      - {series: 'flotilla_storage_unwritable{instance="n1",job="flotilla",storage="files"}', values: '0x4 1x9 0x9'}
+  - name: a link fails briefly, and then for long (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 2m30s, alertname: FlotillaLinkBroken, exp_alerts: []}
+      - {eval_time: 25m, alertname: FlotillaLinkBroken, exp_alerts: []}
+      - eval_time: 12m
+        alertname: FlotillaLinkBroken
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n2}
+            exp_annotations:
+              summary: n2 cannot reach a node that is up
+              description: Stopping another node can cost the quorum. `flotilla cluster status` names the link.
+    input_series:
+      - {series: 'flotilla_peers_unreachable{instance="n2",job="flotilla"}', values: '0 0 1 0x4 1x9 0x9'}
   - name: retention is paused for a while (written series)
     interval: 1m
     alert_rule_test:

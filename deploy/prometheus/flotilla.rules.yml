@@ -28,6 +28,13 @@ groups:
         annotations:
           summary: One more lost node stops the cluster
           description: Only just a majority of the voters is up.
+      - alert: FlotillaLinkBroken
+        expr: flotilla_peers_unreachable{job="flotilla"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach a node that is up"
+          description: Stopping another node can cost the quorum. `flotilla cluster status` names the link.
       - alert: FlotillaLeaseNearEnd
         expr: flotilla_lease_remaining_seconds{job="flotilla"} < 2
         for: 15s
@@ -95,6 +102,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses the storage {{ $labels.storage }}"
           description: It is not there, or carries another cluster's marker. Is the share mounted?
+      - alert: FlotillaStorageUnwritable
+        expr: flotilla_storage_unwritable{job="flotilla"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The storage {{ $labels.storage }} takes no upload from {{ $labels.instance }}
+          description: It may be read-only, full or out of inodes. `flotilla cluster status` says why.
       - alert: FlotillaMountOptionMissing
         expr: flotilla_mount_option_missing{job="flotilla"} == 1
         for: 1m
@@ -180,11 +194,11 @@ groups:
           summary: "{{ $value }} jobs of automations are stuck"
           description: See `flotilla automation list`. A failed job holds the later files of its folder until you resend or dismiss it.
       - alert: FlotillaAutomationStopped
-        expr: max by (job) (flotilla_automations_stopped{job="flotilla"}) > 0
+        expr: max by (job) (flotilla_automations_stopped{job="flotilla"}) > 0 or max by (job) (flotilla_removals_stopped{job="flotilla"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A restore has stopped {{ $value }} automations"
-          description: For each, use `flotilla automation run`, and then `update --enable` or `update --disable`.
+          summary: A restore has stopped automations or removals
+          description: Check the retention rules, and run `flotilla cluster allow-removals`. For each automation, use `flotilla automation run`, and then `update --enable` or `update --disable`.
       - alert: FlotillaAutomationMailRefused
         expr: max by (job) (flotilla_automation_addresses_refused{job="flotilla"}) > 0
         labels: {severity: warning}

@@ -206,7 +206,8 @@ pub struct AdminTlsSection {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct HealthSection {
-    /// A plain listener with `/livez`, `/readyz` and `/healthz` only, for load balancers.
+    /// A plain listener with `/livez`, `/readyz` and `/healthz` only, for load balancers. A proxy in any
+    /// `trusted_proxies` may begin a check with a PROXY header.
     pub listen: Option<SocketAddr>,
 }
 

@@ -26,7 +26,8 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
     gauge!("flotilla_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     let poll = Arc::clone(&cluster);
     every(POLL_INTERVAL, move || node(&*poll, &readiness));
-    every(SLOW_POLL_INTERVAL, move || accounts(&*cluster));
+    let poll = Arc::clone(&cluster);
+    every(SLOW_POLL_INTERVAL, move || accounts(&*poll));
     let mut folders = vec![("data".to_owned(), config.node.data.clone())];
     folders.extend(
         config
@@ -36,6 +37,8 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
             .map(|storage| (storage.name.clone(), storage.path.clone())),
     );
     let polled = Arc::<Polled>::default();
+    let results = Arc::clone(&polled);
+    every(POLL_INTERVAL, move || links(&*cluster, &results));
     // One task per folder, so that a hung share blocks only one thread and its own gauges.
     for (name, path) in folders {
         let polled = Arc::clone(&polled);
@@ -107,7 +110,25 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     let refused = |storage: &flotilla_session::StorageStatus| f64::from(u8::from(storage.refused.is_some()));
     for storage in readiness.core.storages() {
         gauge!("flotilla_storage_refused", "storage" => storage.name.to_string()).set(refused(&storage));
+        gauge!("flotilla_storage_unwritable", "storage" => storage.name.to_string())
+            .set(f64::from(u8::from(storage.upload_problem.is_some())));
     }
+}
+
+/// Records the peers that this node cannot reach, although they have a lease.
+///
+/// A peer counts only if two polls find it so under one lease. A node that dies or restarts thus does not count.
+fn links(cluster: &dyn Cluster, polled: &Polled) {
+    let away = cluster.status().away;
+    let state = cluster.state();
+    let silent = state.nodes().filter(|node| node.alive && away.contains(&node.id));
+    let silent = Vec::from_iter(silent.map(|node| (node.id, node.last_epoch.0)));
+
+    let mut results = polled.lock();
+    let lasting = silent.iter().filter(|peer| results.silent_peers.contains(peer)).map(|(id, _)| *id).collect();
+    results.unreachable_peers = lasting;
+    results.silent_peers = silent;
+    gauge!("flotilla_peers_unreachable").set(results.unreachable_peers.len() as f64);
 }
 
 fn accounts(cluster: &dyn Cluster) {

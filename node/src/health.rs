@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flotilla_api::{Readiness, Tls};
-use flotilla_cluster::report::{Certificate, MountFlaw, NodeHealth, Space, StorageHealth};
+use flotilla_cluster::report::{Certificate, MountFlaw, NodeHealth, NodeReport, Space, StorageHealth, UploadProblem};
+use flotilla_model::NodeId;
 
 use crate::config::{Config, StorageSection};
 use crate::listener_tls::Certificates;
@@ -22,6 +23,10 @@ pub struct PollResults {
     /// The flaws by the name of their storage.
     pub mount_flaws: BTreeMap<String, Vec<MountFlaw>>,
     pub peer_certificate: Option<Certificate>,
+    /// The peers that the last poll could not reach, each with the epoch of its lease.
+    pub silent_peers: Vec<(NodeId, u64)>,
+    /// The peers that the last two polls could not reach.
+    pub unreachable_peers: Vec<NodeId>,
 }
 
 impl Polled {
@@ -47,7 +52,15 @@ pub fn publish(
     let source = move || {
         let listeners = admin.iter().map(|tls| tls.certificate()).chain(certificates.validities());
         let mount_flaws = polled.lock().mount_flaws.values().flatten().cloned().collect();
-        node.upgrade().map(|node| (health(&config, &node, &polled, listeners.collect()), mount_flaws))
+        let unreachable_peers = polled.lock().unreachable_peers.clone();
+        let node = node.upgrade()?;
+        Some(NodeReport {
+            health: health(&config, &node, &polled, listeners.collect()),
+            mount_flaws,
+            upload_problems: upload_problems(&node),
+            unreachable_peers,
+            ..NodeReport::default()
+        })
     };
     readiness.core.set_health_source(Box::new(source));
 }
@@ -75,6 +88,13 @@ fn health(config: &Config, node: &NodeReadiness, polled: &Polled, of_listeners: 
         certificates: peer_certificate.into_iter().chain(of_listeners).collect(),
         hook_error: node.core.hook_error(),
     }
+}
+
+fn upload_problems(node: &NodeReadiness) -> Vec<UploadProblem> {
+    let problem = |storage: flotilla_session::StorageStatus| {
+        Some(UploadProblem { storage: storage.name.to_string(), why: storage.upload_problem? })
+    };
+    node.core.storages().into_iter().filter_map(problem).collect()
 }
 
 fn kind(storage: &StorageSection) -> &'static str {

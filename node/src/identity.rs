@@ -74,7 +74,7 @@ impl Identity {
     pub fn refuse_used(data: &Path) -> Result<()> {
         if let Ok(found) = Identity::open(data) {
             bail!(
-                "data folder {} is node {} of cluster {} already: start it with `flotilla serve`, \
+                "data folder {} is node {} of cluster {} already: start its service, \
                  or give an empty folder",
                 data.display(),
                 found.member.node,

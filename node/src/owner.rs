@@ -1,6 +1,7 @@
 //! Switches from root to the owner of the data folder while a command works in that folder. Otherwise the command would
 //! create files owned by root, which the service cannot read.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use anyhow::Result;
@@ -16,6 +17,20 @@ pub fn run<T: Send>(data: &Path, work: impl FnOnce() -> Result<T> + Send) -> Res
 /// Returns the metadata of the folder as whose owner [`run`] works.
 pub fn of(data: &Path) -> std::io::Result<std::fs::Metadata> {
     nearest(&std::path::absolute(data)?).metadata()
+}
+
+/// Warns if root serves another user's data folder. That user cannot open the homes and files that the node then makes.
+pub fn warn_if_root(data: &Path) {
+    let Ok(folder) = data.metadata() else { return };
+
+    if rustix::process::geteuid().is_root() && folder.uid() != 0 {
+        tracing::warn!(
+            sender = "node",
+            data = %data.display(),
+            owner = folder.uid(),
+            "root runs this node, so the data folder's owner cannot open what it makes: run it as that user"
+        );
+    }
 }
 
 fn nearest(data: &Path) -> &Path {

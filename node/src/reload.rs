@@ -1,6 +1,7 @@
 //! Reloads the configuration on SIGHUP. Applies the settings that can change at runtime, and logs the changed settings
 //! that need a restart.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -45,6 +46,14 @@ impl RunningConfig {
 
     pub fn current(&self) -> Config {
         self.config.lock().clone()
+    }
+
+    /// Returns whether any listener trusts a proxy at this address.
+    pub fn trusts_proxy(&self, address: IpAddr) -> bool {
+        let config = self.config.lock();
+        let of_portal = config.portal.iter().flat_map(|portal| &portal.trusted_proxies);
+        let mut ranges = config.sftp.trusted_proxies.iter().chain(&config.admin.trusted_proxies).chain(of_portal);
+        ranges.any(|text| text.parse::<flotilla_auth::Cidr>().is_ok_and(|range| range.contains(address)))
     }
 
     fn replace(&self, config: Config) {

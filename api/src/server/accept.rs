@@ -22,6 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
+use super::ProxyCheck;
 use super::client::Client;
 use super::limiter::{ConnectionLimiter, ConnectionPermit, InFlightGuard};
 use super::tls::{self, Tls};
@@ -61,6 +62,8 @@ pub(super) struct HttpListener {
     pub router: Router,
     pub tls: Option<Arc<Tls>>,
     pub proxies: TrustedProxies,
+    /// Finds the peers that may send a PROXY header, which is then ignored.
+    pub may_send_header: Option<ProxyCheck>,
     pub timeouts: Timeouts,
 }
 
@@ -76,12 +79,13 @@ impl HttpListener {
             let Some((tcp, peer, permit)) = accepted else { continue };
             let (router, tls, timeouts) = (self.router.clone(), self.tls.clone(), self.timeouts);
             let (header, permit, stop) = (self.proxies.header_from(peer.ip()), Arc::new(permit), stop.clone());
+            let skips_header = self.may_send_header.as_ref().is_some_and(|check| check(peer.ip()));
             let is_http_proxy = header == Some(AddressHeader::XForwardedFor);
             let client = Client { address: peer, scheme: Scheme::HTTP, certificate: None, is_http_proxy };
             let conn_service = ConnectionService { router, client, permit: Arc::clone(&permit) };
             tokio::spawn(async move {
                 let ended = tokio::select! {
-                    ended = handle_connection(tcp, conn_service, header, tls, timeouts, &stop) => ended,
+                    ended = handle_connection(tcp, conn_service, header, skips_header, tls, timeouts, &stop) => ended,
                     () = permit.evicted() => Err("it had no request and gave way to another one".to_owned()),
                 };
                 if let Err(error) = ended {
@@ -118,6 +122,7 @@ async fn handle_connection(
     mut tcp: TcpStream,
     mut conn_service: ConnectionService,
     header: Option<AddressHeader>,
+    skips_header: bool,
     tls: Option<Arc<Tls>>,
     timeouts: Timeouts,
     stop: &CancellationToken,
@@ -127,6 +132,9 @@ async fn handle_connection(
     if header == Some(AddressHeader::ProxyProtocol) {
         let read = tokio::time::timeout(timeouts.first_bytes, read_proxy_header(&mut tcp, &mut conn_service)).await;
         read_ahead = read.map_err(|_| "no PROXY header in time")??;
+    } else if skips_header {
+        let read = tokio::time::timeout(timeouts.first_bytes, proxy::skip(&mut tcp)).await;
+        read_ahead = read.map_err(|_| "no request in time")?.map_err(|error| error.to_string())?;
     }
     let (reader, writer) = tcp.into_split();
     let io = tokio::io::join(Cursor::new(read_ahead).chain(reader), writer);

@@ -65,15 +65,32 @@ pub fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
 /// Reads the header from a new connection, and returns it with the bytes read after it. The caller sets the timeout.
 pub async fn read(tcp: &mut TcpStream) -> Result<(ProxyHeader, Vec<u8>), ProxyError> {
     let mut bytes = Vec::with_capacity(CHUNK);
+    let (header, used) = read_into(tcp, &mut bytes).await?;
+    Ok((header, bytes.split_off(used)))
+}
+
+/// Discards a header if the connection begins with one, and returns the other bytes that were read.
+///
+/// Only a listener that ignores its clients' addresses may do this, because a client could have written the header.
+pub async fn skip(tcp: &mut TcpStream) -> Result<Vec<u8>, ProxyError> {
+    let mut bytes = Vec::with_capacity(CHUNK);
+    match read_into(tcp, &mut bytes).await {
+        Ok((_, used)) => Ok(bytes.split_off(used)),
+        Err(ProxyError::NotAHeader) => Ok(bytes),
+        Err(error) => Err(error),
+    }
+}
+
+async fn read_into(tcp: &mut TcpStream, bytes: &mut Vec<u8>) -> Result<(ProxyHeader, usize), ProxyError> {
     loop {
-        if let Some((header, used)) = parse(&bytes)? {
-            return Ok((header, bytes.split_off(used)));
+        if let Some(parsed) = parse(bytes)? {
+            return Ok(parsed);
         }
         if bytes.len() >= MAX_HEADER {
             return Err(ProxyError::TooLong);
         }
         let mut part = tcp.take(CHUNK as u64);
-        match part.read_buf(&mut bytes).await {
+        match part.read_buf(bytes).await {
             Ok(0) if bytes.is_empty() => return Err(ProxyError::Silent),
             Ok(0) => return Err(ProxyError::Ended),
             Ok(_) => {}

@@ -6,6 +6,7 @@
 pub(crate) mod own;
 mod passphrase;
 mod restore;
+mod uploads;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use flotilla_vfs::{Marker, Storage, VfsError};
 
 use crate::storages::own::{UserStorageCache, UserStorageFactory};
 use crate::storages::passphrase::PassphraseChecks;
+use crate::storages::uploads::UploadHealth;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(5);
@@ -41,6 +43,7 @@ pub(crate) struct StorageState {
     /// The accounts whose files are known to fit the passphrase, or its absence. `None` if no such check is needed, as
     /// for a configured storage, whose marker shows it.
     checked_accounts: Option<PassphraseChecks>,
+    pub uploads: UploadHealth,
 }
 
 /// The reason why a node begins no login or scan on a storage.
@@ -60,7 +63,14 @@ impl Refusal {
 impl StorageState {
     fn new(storage: Arc<dyn Storage>, name: StorageName, refused: Option<String>) -> Arc<Self> {
         let refused = ArcSwap::from_pointee(refused.map(Refusal::for_all));
-        Arc::new(StorageState { storage, name, refused, was_usable: false.into(), checked_accounts: None })
+        Arc::new(StorageState {
+            storage,
+            name,
+            refused,
+            was_usable: false.into(),
+            checked_accounts: None,
+            uploads: UploadHealth::default(),
+        })
     }
 
     /// Wraps a storage that has no marker.
@@ -72,6 +82,7 @@ impl StorageState {
             refused: ArcSwap::default(),
             was_usable: false.into(),
             checked_accounts,
+            uploads: UploadHealth::default(),
         })
     }
 
@@ -119,6 +130,8 @@ pub struct StorageStatus {
     pub name: StorageName,
     /// The reason why the storage is unusable, or `None` if it is usable.
     pub refused: Option<String>,
+    /// The reason why a usable storage takes no upload.
+    pub upload_problem: Option<String>,
 }
 
 /// The properties of a home's storage that decide access.
@@ -162,7 +175,9 @@ impl Storages {
     pub fn status(&self) -> Vec<StorageStatus> {
         let one = |state: &ArcSwap<StorageState>| {
             let state = state.load();
-            StorageStatus { name: state.name.clone(), refused: state.why_refused() }
+            let refused = state.why_refused();
+            let upload_problem = state.uploads.problem().filter(|_| refused.is_none());
+            StorageStatus { name: state.name.clone(), refused, upload_problem }
         };
         self.by_name.values().map(one).collect()
     }
@@ -257,7 +272,12 @@ impl Storages {
     /// delay the others.
     pub async fn watch(self: Arc<Self>) {
         let each = self.by_name.values().map(|state| self.watch_one(state));
-        tokio::join!(futures::future::join_all(each), self.user_storages.forget_unused());
+        let uploads = self.by_name.values().map(uploads::watch);
+        tokio::join!(
+            futures::future::join_all(each),
+            futures::future::join_all(uploads),
+            self.user_storages.forget_unused()
+        );
     }
 
     async fn watch_one(&self, place: &ArcSwap<StorageState>) {

@@ -39,6 +39,7 @@ impl RunningNode {
     ) -> Result<Self> {
         let logs = Logs::init(&config.log)?;
         let metrics = telemetry::init_metrics()?;
+        crate::owner::warn_if_root(&config.node.data);
         crate::addresses::check(config)?;
         crate::descriptors::raise(config);
         let certificates = Certificates::start(config)?;
@@ -49,7 +50,9 @@ impl RunningNode {
 
         let (tls, stop_api) = (admin_tls::start(config)?, CancellationToken::new());
         crate::health::publish(config, readiness, polled, tls.clone(), certificates.clone());
-        let api = tokio::spawn(api_server(config, &services, metrics, tls.clone()).await?.run(stop_api.clone()));
+        let running = Arc::new(RunningConfig::new(config.clone()));
+        let server = api_server(config, Arc::clone(&running), &services, metrics, tls.clone()).await?;
+        let api = tokio::spawn(server.run(stop_api.clone()));
         let mut front_ends = FrontEnds::default();
         watchdog::start(tokio::runtime::Handle::current(), handle.clone(), front_ends.drain_token())?;
         stop.interruptible(Bootstrap::apply_once(&identity.bootstrap_file(), cluster)).await?;
@@ -57,7 +60,6 @@ impl RunningNode {
         let cluster_id = identity.member.cluster_id.clone();
         let (host_keys, revision) = stop.interruptible(wait_host_keys(handle, keyring, &cluster_id)).await?;
 
-        let running = Arc::new(RunningConfig::new(config.clone()));
         let upkeep = tokio::spawn(upkeep::run(Arc::clone(vault), Arc::clone(&running), tls.clone()));
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
         ftp::start(config, &services, &ssh, &certificates, &mut front_ends)?;
@@ -90,6 +92,7 @@ impl RunningNode {
 
 async fn api_server(
     config: &Config,
+    running: Arc<RunningConfig>,
     services: &NodeServices,
     metrics: PrometheusHandle,
     tls: Option<Arc<Tls>>,
@@ -122,6 +125,7 @@ async fn api_server(
         listen: config.admin.listen,
         tls,
         health: config.health.listen,
+        health_proxies: Some(Arc::new(move |address| running.trusts_proxy(address))),
         local: Some(config.node.data.join(LOCAL_SOCKET)),
         console: config.admin.console.then(|| flotilla_console::routes(Arc::clone(&service), console)),
         proxies: config.admin.proxies()?,

@@ -93,6 +93,10 @@ impl Storage for EncryptedStorage {
         self.inner.is_mounted()
     }
 
+    async fn check_uploads(&self, is_suspect: bool) -> VfsResult<()> {
+        self.inner.check_uploads(is_suspect).await
+    }
+
     async fn missing_right(&self, path: &str) -> VfsResult<Option<String>> {
         self.inner.missing_right(path).await
     }

@@ -129,6 +129,13 @@ impl Storage for ObjectStorage {
         false
     }
 
+    async fn check_uploads(&self, is_suspect: bool) -> VfsResult<()> {
+        if !is_suspect {
+            return Ok(());
+        }
+        self.home("", 0).await?.try_upload(&NoGuard::shared()).await
+    }
+
     async fn missing_right(&self, path: &str) -> VfsResult<Option<String>> {
         self.home(path, 0).await?.missing_right(&NoGuard::shared()).await
     }

@@ -164,6 +164,12 @@ pub trait Storage: Send + Sync + 'static {
     fn has_versions(&self) -> bool {
         !self.is_mounted()
     }
+    /// Fails if the storage takes no upload from this node. A [`VfsError::StorageRefused`] then holds the reason.
+    ///
+    /// The call tries a write only if `is_suspect`, or if the storage shows a sign of trouble.
+    async fn check_uploads(&self, _is_suspect: bool) -> VfsResult<()> {
+        Ok(())
+    }
     /// Describes a right that the storage's credentials lack for uploads below this root. Stores nothing.
     async fn missing_right(&self, _path: &str) -> VfsResult<Option<String>> {
         Ok(None)

@@ -71,6 +71,7 @@ mod system;
 mod temporary_names;
 mod uncaptured;
 mod walk;
+mod writable;
 mod writers;
 
 pub(crate) use destination::Destination;
@@ -122,11 +123,7 @@ struct Shared {
     folder: Arc<OwnedFd>,
     folder_identity: Identity,
     mount: u64,
-    capability: Capability,
-    /// Whether a file can be moved by linking and then unlinking it.
-    moves_by_link: bool,
-    /// Whether a rename can replace a file that is open.
-    replaces_open_files: bool,
+    features: probe::KnownFeatures,
     umask: Option<u32>,
     counted: CountedSize,
     /// The open `.flotilla` folder, cached once the storage's marker file has been found in it.
@@ -181,19 +178,15 @@ impl Shared {
         require_proc()?;
         let stat = stat_of(&NoGuard::shared(), &folder)?;
         let fs_kind = fs_kind::FsKind::of(&folder, stat.stx_mnt_id);
-        let probe::Features { mut capability, can_link, replaces_open_files } =
-            internal_dir::with_probe_folder(fs_kind, &folder, |internal_dir| probe::probe(fs_kind, internal_dir))
-                .map_err(|error| match error {
-                    VfsError::Denied => refused(&path, &why_denied(&folder)),
-                    error => refused(&path, &format!("it cannot be probed: {error}")),
-                })?;
-        capability.exchange &= !options.without.exchange;
-        capability.no_replace &= !options.without.no_replace;
-        capability.hard_links &= !options.without.hard_links;
+        let features = probe::KnownFeatures::find(&name, &path, fs_kind, &folder, options.without).map_err(
+            |error| match error {
+                VfsError::Denied => refused(&path, &why_denied(&folder)),
+                error => refused(&path, &format!("it cannot be probed: {error}")),
+            },
+        )?;
         if fs_kind.is_remote() {
             mount_options::advise(&name, stat.stx_mnt_id);
         }
-        tracing::info!(storage = name, path = %path.display(), ?capability, "storage probed");
         Ok(Self {
             name,
             path,
@@ -203,11 +196,9 @@ impl Shared {
             folder: Arc::new(folder),
             folder_identity: identity(&stat),
             mount: stat.stx_mnt_id,
-            capability,
+            features,
             umask: options.umask,
             counted: options.counted,
-            moves_by_link: can_link && !options.without.hard_links,
-            replaces_open_files,
             marker_renewal: marker::Renewal::default(),
             stranded: aside::Stranded::default(),
             open_files: open_files::OpenFiles::default(),
@@ -281,7 +272,7 @@ impl Storage for LocalStorage {
     }
 
     fn capability(&self) -> &Capability {
-        self.opening.opened().map_or(&Capability::NONE, |shared| &shared.capability)
+        self.opening.opened().map_or(&Capability::NONE, |shared| &shared.features.current().capability)
     }
 
     fn reopen(&self) -> Option<Arc<dyn Storage>> {
@@ -310,6 +301,11 @@ impl Storage for LocalStorage {
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()> {
         let marker = marker.clone();
         self.run(move |shared| marker::write(shared, &marker)).await
+    }
+
+    async fn check_uploads(&self, is_suspect: bool) -> VfsResult<()> {
+        let shared = self.opening.wait().await?;
+        blocking(move || writable::check(&shared, is_suspect)).await
     }
 
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {

@@ -5,7 +5,7 @@
 
 use std::ops::RangeInclusive;
 
-use flotilla_model::LogIndex;
+use flotilla_model::{LogIndex, NodeId};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::login_monitor::RefusedLogin;
@@ -32,10 +32,15 @@ pub struct NodeReport {
     pub ftp_ports: Option<FtpPorts>,
     #[serde(deserialize_with = "empty_if_absent")]
     pub mount_flaws: Vec<MountFlaw>,
+    #[serde(deserialize_with = "empty_if_absent")]
+    pub upload_problems: Vec<UploadProblem>,
+    /// The peers that this node cannot reach, although they have a lease.
+    #[serde(deserialize_with = "empty_if_absent")]
+    pub unreachable_peers: Vec<NodeId>,
 }
 
 /// Decodes a list before which an older node's report ends. That node ignores the list in a newer report.
-fn empty_if_absent<'de, D: Deserializer<'de>>(rest: D) -> Result<Vec<MountFlaw>, D::Error> {
+fn empty_if_absent<'de, D: Deserializer<'de>, T: Deserialize<'de>>(rest: D) -> Result<Vec<T>, D::Error> {
     Ok(Vec::deserialize(rest).unwrap_or_default())
 }
 
@@ -46,6 +51,13 @@ pub struct MountFlaw {
     pub option: String,
     /// What can go wrong without the option.
     pub harm: String,
+}
+
+/// A storage that the node can read, but that takes no upload from it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UploadProblem {
+    pub storage: String,
+    pub why: String,
 }
 
 /// The ports on which a node accepts the data connections of its FTP sessions.

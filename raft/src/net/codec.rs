@@ -49,6 +49,11 @@ mod tests {
         assert_eq!(decode::<ManageResponse>(&released).unwrap(), answer(Vec::new()));
         assert_eq!(decode::<[u8; 22]>(&encode(&flawed)).unwrap(), released[1..]);
         assert_eq!(decode::<ManageResponse>(&encode(&flawed)).unwrap(), flawed);
+
+        // A report of 0.3.0 ends after its flaws.
+        let with_flaws = [&released[..], &[1, 1, b's', 1, b'o', 1, b'h']].concat();
+        assert_eq!(decode::<ManageResponse>(&with_flaws).unwrap(), flawed);
+        assert!(encode(&flawed).starts_with(&with_flaws));
     }
 
     /// openraft's requests are sent in its own serde layout. A release that changes the layout needs a new `VERSION`.

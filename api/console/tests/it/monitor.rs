@@ -68,7 +68,7 @@ fn busy_site() -> (Site, [SessionId; 2]) {
         last_requests: vec![LastRequest { session: sessions[0], at: now - 300_000 }],
         traffic: [vec![past; 4], Vec::new(), Vec::new()],
         ftp_ports: None,
-        mount_flaws: Vec::new(),
+        ..NodeReport::default()
     })));
     (site, sessions)
 }

@@ -2,7 +2,7 @@
 
 use flotilla_model::{LogIndex, NodeId, State};
 
-use super::monitor::{Answers, MountFlaw};
+use super::monitor::{Answers, MountFlaw, UploadProblem};
 use crate::access::Verb;
 use crate::clock::wall_ms;
 use crate::error::ApiError;
@@ -129,7 +129,7 @@ fn notes(caller: &Caller, status: &flotilla_cluster::Status, nodes: &[NodeView])
     notes
 }
 
-/// Returns a line for each unusable storage, missing mount option and expired certificate of a live node.
+/// Returns a line for each problem that a live node reports about its storages, its peers and its certificates.
 fn reported_problems(nodes: &[NodeView], answers: &Answers) -> Vec<String> {
     let mut lines = Vec::new();
     for NodeView { id, name, .. } in nodes.iter().filter(|node| node.state != "down") {
@@ -140,6 +140,14 @@ fn reported_problems(nodes: &[NodeView], answers: &Answers) -> Vec<String> {
             if let Some(problem) = &storage.problem {
                 note(format!("storage {}: {problem}", storage.name));
             }
+        }
+
+        for UploadProblem { storage, why } in &report.upload_problems {
+            note(format!("storage {storage} takes no upload: {why}"));
+        }
+
+        for peer in nodes.iter().filter(|peer| peer.state == "alive" && report.unreachable_peers.contains(&peer.id)) {
+            note(format!("it cannot reach node {} ({}) at {}", peer.id, peer.name, peer.peer_address));
         }
 
         for MountFlaw { storage, option, harm } in &report.mount_flaws {

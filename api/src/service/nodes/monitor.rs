@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 pub use flotilla_cluster::report::{
     Certificate, HookFailure, Interval, MeteredTransfer, MountFlaw, NodeHealth, Rates, Refusals, Space, Span,
-    StorageHealth,
+    StorageHealth, UploadProblem,
 };
 use flotilla_model::{LogIndex, Node, NodeId, State};
 
@@ -42,6 +42,9 @@ pub struct NodeActivity {
     pub sessions: u64,
     pub health: Option<NodeHealth>,
     pub mount_flaws: Vec<MountFlaw>,
+    pub upload_problems: Vec<UploadProblem>,
+    /// The peers that the node cannot reach, although they have a lease.
+    pub unreachable_peers: Vec<NodeId>,
     /// For a caller with a role, this is the sum of its users' running transfers.
     pub rates: Option<Rates>,
 }
@@ -113,6 +116,8 @@ fn node_activity(caller: &Caller, state: &State, node: &Node, answer: &Answer) -
         sessions: sessions.count() as u64,
         health: health.map(|health| NodeHealth { hook_error: health.hook_error.filter(|_| sees_hook), ..health }),
         mount_flaws: answer.report().map(|report| report.mount_flaws.clone()).unwrap_or_default(),
+        upload_problems: answer.report().map(|report| report.upload_problems.clone()).unwrap_or_default(),
+        unreachable_peers: answer.report().map(|report| report.unreachable_peers.clone()).unwrap_or_default(),
         rates: answer.report().map(|report| match caller.role {
             None => report.rates,
             Some(_) => report.transfers.iter().filter(sees).map(MeteredTransfer::rates).sum(),

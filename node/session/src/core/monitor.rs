@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_cluster::report::{FtpPorts, MeteredTransfer, MountFlaw, NodeHealth, NodeReport, Rates, Span};
+use flotilla_cluster::report::{FtpPorts, MeteredTransfer, NodeReport, Rates, Span};
 use flotilla_cluster::{Clock, SystemClock};
 use flotilla_model::SessionId;
 use parking_lot::Mutex;
@@ -27,8 +27,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of transfers whose earlier rates are reported too.
 const MAX_WITH_RECENT_RATES: usize = 100;
 
-/// Returns the node's health without blocking, or `None` once the node has stopped.
-pub type HealthSource = Box<dyn Fn() -> Option<(NodeHealth, Vec<MountFlaw>)> + Send + Sync>;
+/// Returns a report that holds only the node's health and problems, or `None` once the node has stopped. It does not
+/// block.
+pub type HealthSource = Box<dyn Fn() -> Option<NodeReport> + Send + Sync>;
 
 /// The traffic counters of a node, and their past values.
 pub(crate) struct Monitor {
@@ -81,11 +82,10 @@ impl Monitor {
 
     /// Builds the report, with intervals that are aligned to the asker's clock. Returns `None` while the node starts.
     pub fn report(&self, asked_at: u64) -> Option<NodeReport> {
-        let (health, mount_flaws) = self.health.get()?()?;
+        let health = self.health.get()?()?;
         let mut readings = self.readings.lock();
         let now = self.sample();
         Some(NodeReport {
-            health,
             rates: readings.measure_node(now),
             refused_last_hour: readings.totals.refusals(now, Span::Hour),
             refused_users: self.logins.refused_users(SystemClock.wall().0.saturating_sub(Span::Hour.length_ms())),
@@ -94,7 +94,7 @@ impl Monitor {
             at: SystemClock.wall().0,
             last_requests: self.registry.last_requests(),
             ftp_ports: self.ftp_ports.get().cloned(),
-            mount_flaws,
+            ..health
         })
     }
 

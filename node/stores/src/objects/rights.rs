@@ -18,6 +18,8 @@ const MAX_FOLDERS: usize = 4_096;
 /// The bounds of the room that a store must have after it has refused an upload.
 const MIN_TEST_BYTES: u64 = 1 << 20;
 const MAX_TEST_BYTES: u64 = 16 << 20;
+/// The size of the upload that shows whether a store takes any.
+const TRIAL_BYTES: usize = 64 * 1024;
 
 /// The time of the last passed check of each folder.
 pub type WritableFolders = Mutex<HashMap<String, Instant>>;
@@ -88,6 +90,15 @@ impl ObjectRoot {
         let mut writable = self.writable.lock();
         writable.remove(split(key).0);
         writable.remove(split(&self.scratch_key()).0);
+    }
+
+    /// Fails if the store refuses a small upload, and gives the reason in an operator's words.
+    pub async fn try_upload(&self, guard: &GuardRef) -> VfsResult<()> {
+        match self.store.try_write(&self.scratch_key(), vec![0; TRIAL_BYTES].into(), guard).await {
+            Err(VfsError::Denied) => Err(VfsError::StorageRefused("the store refuses writes with its keys".into())),
+            Err(VfsError::NoSpace) => Err(VfsError::StorageRefused("it is full".into())),
+            other => other.map(drop),
+        }
     }
 
     /// Describes a right that uploads lack, whatever their folder is.

@@ -9,7 +9,7 @@ use super::system::inode_name;
 
 impl OpenRoot {
     pub(super) fn hard_link(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        if !self.shared.capability.hard_links {
+        if !self.shared.features().capability.hard_links {
             return Err(VfsError::Unsupported("this storage has no hard links"));
         }
         let from = self.resolve(from, Access::Names, guard)?;

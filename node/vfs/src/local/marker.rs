@@ -132,7 +132,7 @@ pub(super) fn write(shared: &Shared, marker: &Marker) -> VfsResult<()> {
 }
 
 fn write_into(shared: &Shared, internal_dir: &OwnedFd, text: &[u8], guard: &GuardRef) -> VfsResult<()> {
-    if !shared.capability.no_replace && !shared.moves_by_link {
+    if !shared.features().capability.no_replace && !shared.features().moves_by_link {
         // This is exclusive but not atomic. A crash here leaves a marker that is refused as damaged.
         return write_new(guard, (internal_dir, MARKER.as_bytes()), text);
     }

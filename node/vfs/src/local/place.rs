@@ -20,11 +20,11 @@ impl Shared {
     /// Fails with [`VfsError::Exists`] if the name is taken, and with [`VfsError::Unsupported`] if neither method
     /// works.
     pub(super) fn place_new(&self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
-        if self.capability.no_replace {
+        if self.features().capability.no_replace {
             let call = || rustix::fs::renameat_with(from.0, from.1, to.0, to.1, RenameFlags::NOREPLACE);
             return self.fs_kind.rename(guard, from, to, call);
         }
-        if !self.moves_by_link {
+        if !self.features().moves_by_link {
             return Err(VfsError::Unsupported("this storage can neither refuse to replace a name nor link"));
         }
         self.fs_kind.link_from_staging(guard, from, to)?;
@@ -36,7 +36,9 @@ impl Shared {
     /// renames. That replaces a file which takes the name between the two steps.
     pub(super) fn move_private(&self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
         match self.place_new(guard, from, to) {
-            Err(error) if !self.capability.no_replace && forbids_link(&error) => self.check_and_rename(guard, from, to),
+            Err(error) if !self.features().capability.no_replace && forbids_link(&error) => {
+                self.check_and_rename(guard, from, to)
+            }
             placed => placed,
         }
     }

@@ -75,7 +75,8 @@ impl StagedFile {
         guard: &GuardRef,
     ) -> VfsResult<Option<LocalCapture>> {
         // Where no move can replace a file by mistake, a name that was free needs a look only if it is taken by now.
-        let seems_free = target.was_free && (self.root.shared.capability.no_replace || self.root.shared.moves_by_link);
+        let seems_free = target.was_free
+            && (self.root.shared.features().capability.no_replace || self.root.shared.features().moves_by_link);
         for tried in 0..TRIES {
             let found = if seems_free && tried == 0 { None } else { self.open_target(target, guard)? };
             let captured = match self.try_name(file, target, found, durability, guard)? {
@@ -98,7 +99,7 @@ impl StagedFile {
     pub(super) fn publish_without_waiting(&self, guard: &GuardRef) -> Option<VfsResult<()>> {
         let _turn = self.try_lock_publish()?;
         let shared = &self.root.shared;
-        if !shared.capability.no_replace || self.stage() != Stage::Staged {
+        if !shared.features().capability.no_replace || self.stage() != Stage::Staged {
             return None;
         }
         if let Err(error) = self.descriptor() {
@@ -198,7 +199,8 @@ impl StagedFile {
     fn place_new(&self, target: &Target, guard: &GuardRef) -> VfsResult<()> {
         let shared = &self.root.shared;
         let staged = (&self.staging.folder, self.name.as_bytes());
-        let links_on_nfs = shared.fs_kind.is_nfs() && shared.moves_by_link && !shared.capability.no_replace;
+        let links_on_nfs =
+            shared.fs_kind.is_nfs() && shared.features().moves_by_link && !shared.features().capability.no_replace;
         if !links_on_nfs || self.stays_open() {
             return shared.place_new(guard, staged, target.place());
         }
@@ -242,7 +244,7 @@ impl StagedFile {
     }
 
     fn replace(&self, target: &Target, guard: &GuardRef) -> VfsResult<PublishOutcome> {
-        if self.root.shared.capability.exchange {
+        if self.root.shared.features().capability.exchange {
             self.exchange(target, guard)
         } else {
             self.rename_over(target, guard)

@@ -43,7 +43,8 @@ impl Rename<'_> {
     /// lost reply from another node's rename of the same file to the same target.
     pub fn needs_private_name(&self) -> bool {
         let shared = &self.target_root.shared;
-        kind(&self.source) != FileKind::Directory && (shared.fs_kind.is_remote() || !shared.capability.no_replace)
+        kind(&self.source) != FileKind::Directory
+            && (shared.fs_kind.is_remote() || !shared.features().capability.no_replace)
     }
 
     pub fn set_source_aside(&self) -> VfsResult<Aside<'_>> {
@@ -53,7 +54,7 @@ impl Rename<'_> {
 
     pub fn directly_to_free_name(&self) -> VfsResult<()> {
         let shared = &self.target_root.shared;
-        if shared.capability.no_replace {
+        if shared.features().capability.no_replace {
             return self.directly(RenameFlags::NOREPLACE);
         }
 

@@ -109,7 +109,7 @@ impl Rename<'_> {
 
         // The link is needed only to protect a file that arrives meanwhile from a user who may not replace it.
         let shared = &self.target_root.shared;
-        if !shared.capability.no_replace && self.authorize_replace(FileKind::File).is_ok() {
+        if !shared.features().capability.no_replace && self.authorize_replace(FileKind::File).is_ok() {
             return shared.fs_kind.rename_plainly(self.guard, held, self.to.place());
         }
         shared.move_private(self.guard, held, self.to.place())
@@ -130,7 +130,7 @@ impl Rename<'_> {
         let renamed = self.directly(RenameFlags::empty());
 
         // Linux's SMB client removes an empty target before its last attempt.
-        if renamed.is_err() && !self.target_root.shared.replaces_open_files {
+        if renamed.is_err() && !self.target_root.shared.features().replaces_open_files {
             let mode = Mode::from_raw_mode(old.stx_mode.into());
             let _ = guarded(&lease_only(self.guard), || rustix::fs::mkdirat(&self.to.folder, &self.to.name, mode));
         }

@@ -40,7 +40,7 @@ impl OpenRoot {
         staging: &StagingFolder,
         guard: &GuardRef,
     ) -> VfsResult<Replaced> {
-        if !self.shared.replaces_open_files {
+        if !self.shared.features().replaces_open_files {
             return self.replace_in_two_steps(from, to, staging, guard);
         }
         if !self.is_open_here(to, guard)? {
@@ -104,7 +104,7 @@ impl OpenRoot {
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<()> {
-        if self.shared.replaces_open_files && !self.is_open_here(to, guard)? {
+        if self.shared.features().replaces_open_files && !self.is_open_here(to, guard)? {
             return self.shared.fs_kind.rename_plainly(guard, from, to);
         }
 
@@ -114,7 +114,7 @@ impl OpenRoot {
 
     /// Hard-links the file about to be replaced into the staging folder.
     fn link_into(&self, staging: &StagingFolder, old: EntryRef<'_>, guard: &GuardRef) -> VfsResult<Replaced> {
-        if !self.shared.capability.hard_links {
+        if !self.shared.features().capability.hard_links {
             return Ok(Replaced::NotCaptured);
         }
 

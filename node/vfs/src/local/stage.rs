@@ -58,6 +58,8 @@ impl Target {
 
     pub fn stage(self, mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagedFile>> {
         let root = Arc::clone(&self.root);
+        root.shared.probed_features()?;
+
         let mode = root.shared.new_mode(&self.folder, mode, guard)?;
         let create_in = |staging: Arc<StagingFolder>| -> VfsResult<_> {
             let name = staging.fresh_name('u');

@@ -90,6 +90,10 @@ impl Status {
         if up == 0 {
             return (Tone::Bad, "Not serving".into(), self.why_not_serving());
         }
+        if self.activity.nodes.iter().any(|node| !node.unreachable_peers.is_empty()) {
+            let detail = "Some nodes cannot reach each other. One failure can stop the service.";
+            return (Tone::Warn, "Serving with a broken link".into(), detail.into());
+        }
         let spare = self.count(|node| self.is_working_voter(node)).saturating_sub(self.majority()).min(up - 1);
         let detail = match spare {
             0 if up < all => format!("Up: {up} of {all} nodes. One more failure can stop the service."),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_api::human::size;
-use flotilla_api::service::nodes::monitor::StorageHealth;
+use flotilla_api::service::nodes::monitor::{NodeActivity, StorageHealth};
 use maud::{Markup, html};
 
 use super::Status;
@@ -20,7 +20,7 @@ impl Status {
         let content = html! {
             @if by_name.is_empty() { (ui::empty(Icon::Box, "Unknown", "No node has reported its storages.", "")) }
             ul.list {
-                @for reports in by_name.values() { li { div { (storage(reports, self.activity.nodes.len())) } } }
+                @for reports in by_name.values() { li { div { (storage(reports, &self.activity.nodes)) } } }
             }
         };
         ui::card("Storages", "", content)
@@ -28,7 +28,8 @@ impl Status {
 }
 
 /// Renders one storage from at least one report, each with its node's name. It shows the least free space.
-fn storage(reports: &[(&str, &StorageHealth)], nodes: usize) -> Markup {
+fn storage(reports: &[(&str, &StorageHealth)], all: &[NodeActivity]) -> Markup {
+    let nodes = all.len();
     let StorageHealth { name, kind, encrypted, .. } = reports[0].1;
     let space = reports.iter().filter_map(|(_, report)| report.space).min_by_key(|space| space.free_bytes);
     let problems = Vec::from_iter(reports.iter().filter_map(|(node, report)| Some((node, report.problem.as_ref()?))));
@@ -45,6 +46,11 @@ fn storage(reports: &[(&str, &StorageHealth)], nodes: usize) -> Markup {
             @if reports.len() < nodes { ", unknown for " (nodes - reports.len()) }
         }
         @for (node, problem) in problems { small.bad { (Icon::Bad) " " (ui::text(node)) ": " (ui::text(problem)) } }
+        @for node in all {
+            @for problem in node.upload_problems.iter().filter(|problem| problem.storage == *name) {
+                small.bad { (Icon::Bad) " No upload from " (ui::text(&node.name)) ": " (ui::text(&problem.why)) }
+            }
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::automation::{details, needs_attention};
 use flotilla_api::human::size;
-use flotilla_api::service::nodes::monitor::{Certificate, MountFlaw, NodeActivity, RefusedUser, Space};
+use flotilla_api::service::nodes::monitor::{Certificate, MountFlaw, NodeActivity, RefusedUser, Space, UploadProblem};
 use flotilla_api::service::records::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
 use flotilla_api::{ApiError, Verb};
 use flotilla_proto::admin::v1::Automation;
@@ -192,9 +192,11 @@ fn nodes(nodes: &[NodeActivity]) -> Vec<Concern> {
     let disks = reports().filter_map(|(name, health)| full_disk("The data disk of", name, health.data_disk?));
     let certificates =
         reports().flat_map(|(name, health)| health.certificates.iter().filter_map(move |one| ending(&name, one)));
-    let kinds: [(_, Vec<_>); 5] = [
+    let kinds: [(_, Vec<_>); 7] = [
         ("Nodes without a report", nodes.iter().filter_map(without_report).collect()),
         ("Nodes that do not serve", nodes.iter().filter_map(not_serving).collect()),
+        ("Storages that take no upload", nodes.iter().flat_map(upload_problems).collect()),
+        ("Broken links between nodes", nodes.iter().flat_map(|node| broken_links(node, nodes)).collect()),
         ("Missing mount options", nodes.iter().flat_map(mount_flaws).collect()),
         ("Full disks", storages.chain(disks).collect()),
         ("Expiring certificates", certificates.collect()),
@@ -224,6 +226,21 @@ fn without_report(node: &NodeActivity) -> Option<Concern> {
     let title = html! { b { (ui::text(&node.name)) } " sends no report" };
     let detail = "It is starting or runs an older version. Its disks and refusals are not checked";
     (node.answers && node.health.is_none()).then(|| of_cluster(Tone::Soft, title, detail))
+}
+
+fn upload_problems(node: &NodeActivity) -> impl Iterator<Item = Concern> {
+    node.upload_problems.iter().map(|UploadProblem { storage, why }| {
+        let title = html! { "The storage " b { (ui::text(storage)) } " takes no upload from " (ui::text(&node.name)) };
+        of_cluster(Tone::Bad, title, ui::text(ui::sentence(why)))
+    })
+}
+
+fn broken_links(node: &NodeActivity, all: &[NodeActivity]) -> Vec<Concern> {
+    let concern = |peer: &NodeActivity| {
+        let title = html! { b { (ui::text(&node.name)) } " cannot reach " b { (ui::text(&peer.name)) } };
+        of_cluster(Tone::Warn, title, "Check the network between them")
+    };
+    all.iter().filter(|peer| node.unreachable_peers.contains(&peer.id)).map(concern).collect()
 }
 
 fn mount_flaws(node: &NodeActivity) -> impl Iterator<Item = Concern> {

@@ -44,6 +44,7 @@ impl Mount {
     }
 
     pub(crate) fn failure(&self, error: VfsError) -> FileError {
+        self.storage.uploads.note_failure(&error);
         match error {
             VfsError::Stopped(_) => self.session.session_over_error(),
             VfsError::Made(after) => self.failure(*after),
