@@ -86,6 +86,8 @@ pub enum Verb {
     TransferLeadership,
     DrainNode,
     RestoreMarker,
+    /// Lets a restored cluster remove files by itself.
+    AllowRemovals,
     RemoveNode,
     ListHostKeys,
     RotateHostKeys,
@@ -142,6 +144,7 @@ impl Verb {
             | Verb::TransferLeadership
             | Verb::DrainNode
             | Verb::RestoreMarker
+            | Verb::AllowRemovals
             | Verb::RemoveNode
             | Verb::RotateHostKeys => Some("*"),
         }
@@ -299,6 +302,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Cluster/GetActivity", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/RestoreMarker", Verb::RestoreMarker),
+    ("/flotilla.admin.v1.Cluster/AllowRemovals", Verb::AllowRemovals),
     ("/flotilla.admin.v1.Cluster/Ping", Verb::Inspect),
     ("/flotilla.admin.v1.Sessions/WatchSessions", Verb::ListSessions),
     ("/flotilla.admin.v1.Sessions/ListSshClients", Verb::ListSessions),

@@ -224,6 +224,13 @@ fn operator_routes(routes: Routes) -> Routes {
         .route(Post, "/cluster/leader", TransferLeadership, "Transfers leadership to a voter", membership::transfer)
         .route(Post, "/cluster/nodes/{id}/drain", DrainNode, "Drains and stops a node", membership::drain)
         .route(Delete, "/cluster/nodes/{id}", RemoveNode, "Removes a node for good", membership::remove)
+        .route(
+            Post,
+            "/cluster/allow-removals",
+            AllowRemovals,
+            "Allows removals after a restore",
+            storages::allow_removals,
+        )
         .route(Post, "/storages/{name}/marker", RestoreMarker, "Rewrites a lost marker", storages::restore_marker)
         .route(Get, "/backup", SaveBackup, "An unencrypted backup of the replicated state", backups::save)
         .route(Post, "/backup", SaveBackup, "A backup that is encrypted with the given key", backups::save_sealed)

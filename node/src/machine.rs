@@ -7,7 +7,8 @@ use flotilla_cli::{Machine, Recovery};
 
 use crate::config::{ConfigArgs, DEFAULT_CONFIG_PATH};
 
-pub const MACHINE: Machine = Machine { data_folder, recover, restore: crate::restore::run };
+pub const MACHINE: Machine =
+    Machine { data_folder, recover, restore: crate::restore::run, try_restore: crate::restore::try_in_memory };
 
 fn data_folder() -> Option<PathBuf> {
     ConfigArgs::of(Path::new(DEFAULT_CONFIG_PATH)).load().ok().map(|loaded| loaded.config.node.data)

@@ -1,10 +1,12 @@
 //! `flotilla backup restore`: creates a one-node cluster from a backup.
 
+mod storages;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use flotilla_api::backup::file::{self, FileReader};
 use flotilla_archive::Store;
 use flotilla_cli::backup::{gap_notes, load_key, read_history, read_state};
@@ -44,16 +46,17 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
         Some(file) => Keyring::load(file)?,
         None => Keyring::of(&new_cluster_key())?,
     };
+    let expected = owner::run(data, || storages::check(&config, &state, arguments.force))?;
     let (mut secrets, notes) = reseal(arguments, &state, &reader.manifest.cluster_id, &cluster_id, &ring)?;
     secrets.insert(CA_KEY.to_owned(), ring.seal(&cluster_id, CA_KEY, authority.key_pem.as_bytes())?);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is set before 1970")?;
-    let wall = WallTime(now.as_millis() as u64);
+    let wall = wall_time()?;
     let first = PutNode { node: FIRST_NODE, public_key: pki::public_key(&own.key_pem)?, ..upkeep::addresses(&config) };
     let mut raft = flotilla_raft::Config::new(FIRST_NODE, &cluster_id, config.node.data.clone(), config.peers.listen);
     let (name, peer) = (first.name.clone(), first.peer_address.clone());
     let (admin, sftp, public_key) = (String::new(), String::new(), first.public_key.clone());
     raft.peers.insert(FIRST_NODE, flotilla_raft::PeerAddress { name, peer, admin, sftp, public_key });
-    let restored = state.restored(&cluster_id, &secrets, first, wall)?;
+    let mut restored = state.restored(&cluster_id, &secrets, first, wall)?;
+    restored.expect_files_in(&expected);
     let member =
         Member { cluster_id: cluster_id.clone(), node: FIRST_NODE.0, founder: true, roster: None, voucher: None };
     let new = NewIdentity {
@@ -94,9 +97,50 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
     .concat())
 }
 
+/// Does the part of a restore that needs no configuration, and stores nothing. Returns the number of opened secrets.
+pub fn try_in_memory(saved: &State, cluster_key_file: &Path) -> Result<usize> {
+    let ring = Keyring::load(cluster_key_file)?;
+    let old_cluster = &saved.settings().context("the saved cluster was never set up")?.cluster_id;
+    let new_cluster = uuid::Uuid::new_v4().to_string();
+    check_host_keys(saved)?;
+    let secrets = reseal_saved(saved, old_cluster, &new_cluster, &ring, cluster_key_file)?;
+
+    let first = PutNode {
+        node: FIRST_NODE,
+        name: "trial".to_owned(),
+        public_key: Vec::new(),
+        peer_address: String::new(),
+        admin_address: String::new(),
+        sftp_address: String::new(),
+    };
+    saved.restored(&new_cluster, &secrets, first, wall_time()?)?;
+    Ok(secrets.len())
+}
+
+fn wall_time() -> Result<WallTime> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is set before 1970")?;
+    Ok(WallTime(now.as_millis() as u64))
+}
+
 /// Tells the operator what of the saved cluster does not go on by itself.
 fn stopped_notes(saved: &State) -> Vec<String> {
-    let mut notes = vec!["logins to the portal and links for guests have ended".to_owned()];
+    let mut notes = vec![
+        "revocations since the backup are undone: removed or disabled users and admins, and their old passwords, keys \
+         and tokens, work again. Repeat those changes before clients can reach the node"
+            .to_owned(),
+        "logins to the portal and links for guests have ended".to_owned(),
+        format!(
+            "retention, moves of homes and the clean-up of the old cluster's uploads wait, and an alert stands. {} \
+             users have the retention rules of the backup. Check those, and then run \
+             `flotilla cluster allow-removals`, but never in a drill",
+            saved.users_after(None).filter(|user| user.has_retention()).count()
+        ),
+    ];
+
+    let moving = Vec::from_iter(saved.moves().filter(|row| row.is_open()).map(|row| row.username.as_str()));
+    if !moving.is_empty() {
+        notes.push(format!("the moves of these users have ended, so check both of their homes: {}", moving.join(", ")));
+    }
 
     let running = saved.records_after::<AutomationSpec>(None).filter(|row| row.spec.queues_jobs());
     let names = Vec::from_iter(running.map(|row| row.name.as_str()));
@@ -137,7 +181,9 @@ fn restore_history(reader: &mut FileReader, state: &State, data: &Path) -> Resul
 /// Removes what a failed restore has written into a data folder that was empty, so that it can be tried again.
 fn empty_again(data: &Path) {
     for entry in std::fs::read_dir(data).into_iter().flatten().flatten() {
-        let _ = std::fs::remove_file(entry.path()).or_else(|_| std::fs::remove_dir_all(entry.path()));
+        if entry.file_name() != flotilla_raft::LOST_AND_FOUND {
+            let _ = std::fs::remove_file(entry.path()).or_else(|_| std::fs::remove_dir_all(entry.path()));
+        }
     }
 }
 
@@ -169,16 +215,8 @@ fn reseal(
     let mut notes = Vec::new();
     match &arguments.old_cluster_key_file {
         Some(file) => {
-            for secret in state.secrets().chain(state.filesystems()) {
-                let plain = ring.open(old_cluster, secret.sealed_as(), &secret.sealed).with_context(|| {
-                    format!(
-                        "{} does not open this backup: each `cluster remove` makes a new cluster key, so a copy from after the last one \
-                         is needed. Without --old-cluster-key-file new SSH host keys are made",
-                        file.display()
-                    )
-                })?;
-                secrets.insert(secret.name.clone(), ring.seal(new_cluster, secret.sealed_as(), &plain)?);
-            }
+            secrets = reseal_saved(state, old_cluster, new_cluster, ring, file)
+                .map_err(|error| anyhow!("{error:#}. Without --old-cluster-key-file new SSH host keys are made"))?;
         }
         None => {
             let enrolled = state.totps().filter(|row| state.secret(&row.owner.secret_name()).is_some()).count();
@@ -208,8 +246,33 @@ fn reseal(
             );
         }
     }
-    if state.secret(HOST_KEYS).is_none() {
-        bail!("the backup is of a cluster that was never set up: it has no host keys");
-    }
+    check_host_keys(state)?;
     Ok((secrets, notes))
+}
+
+/// Opens every saved secret with the keys from `file`, and encrypts it for the new cluster's id.
+fn reseal_saved(
+    saved: &State,
+    old_cluster: &str,
+    new_cluster: &str,
+    ring: &Keyring,
+    file: &Path,
+) -> Result<SealedSecrets> {
+    let mut secrets = BTreeMap::new();
+    for secret in saved.secrets().chain(saved.filesystems()) {
+        let plain = ring.open(old_cluster, secret.sealed_as(), &secret.sealed).with_context(|| {
+            format!(
+                "{} does not open this backup: each `cluster remove` makes a new cluster key, so a copy from after the \
+                 last one is needed",
+                file.display()
+            )
+        })?;
+        secrets.insert(secret.name.clone(), ring.seal(new_cluster, secret.sealed_as(), &plain)?);
+    }
+    Ok(secrets)
+}
+
+fn check_host_keys(saved: &State) -> Result<()> {
+    ensure!(saved.secret(HOST_KEYS).is_some(), "the backup is of a cluster that was never set up: it has no host keys");
+    Ok(())
 }

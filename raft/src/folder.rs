@@ -27,6 +27,8 @@ const NFS_MAGIC: i64 = 0x6969;
 pub enum FolderError {
     #[error("data folder {0} is in use by another process")]
     Locked(PathBuf),
+    #[error("data folder {0} is not empty: it holds {1:?}. Give an empty folder")]
+    NotEmpty(PathBuf, std::ffi::OsString),
     #[error("data folder {0} is on NFS: put it on a local file system")]
     OnNfs(PathBuf),
     #[error(

@@ -40,7 +40,7 @@ pub use handle::Handle;
 pub use net::{JOIN_VERSION, JoinError, JoinHandler, JoinRequest, JoinResponse, Welcome, join};
 pub use node::RaftNode;
 pub use recover::{RecoverError, RecoveryReport, recover};
-pub use restore::restore_folder;
+pub use restore::{LOST_AND_FOUND, restore_folder};
 pub use start_error::StartError;
 #[doc(hidden)]
 pub mod testing;

@@ -11,13 +11,17 @@ use crate::folder::{DataFolder, FolderError, sync_dir};
 use crate::snapshot;
 use crate::types::{LogId, Membership, SnapshotMeta};
 
+/// The folder that a new ext4 file system has.
+pub const LOST_AND_FOUND: &str = "lost+found";
+
 /// Initialises `config.data_dir`, which must be absent or empty. A node started on it is the only voter and has applied
 /// `state`. Its log continues after the state's index.
 pub fn restore_folder(config: &Config, state: &State) -> Result<(), FolderError> {
     let path = &config.data_dir;
     let io = |error| FolderError::Io(path.clone(), error);
-    if fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(FolderError::Io(path.clone(), std::io::ErrorKind::DirectoryNotEmpty.into()));
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    if let Some(name) = entries.map(|entry| entry.file_name()).find(|name| name != LOST_AND_FOUND) {
+        return Err(FolderError::NotEmpty(path.clone(), name));
     }
     let address = config.peers.get(&config.node).map(|peer| peer.peer.clone()).unwrap_or_default();
     let node = BTreeMap::from([(config.node.0, BasicNode::new(address))]);

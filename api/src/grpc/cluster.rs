@@ -65,6 +65,14 @@ impl Cluster for GrpcAdapter {
         Ok(answer(self.service.applied_index(), v1::RestoreMarkerResponse {}))
     }
 
+    async fn allow_removals(
+        &self,
+        request: Request<v1::AllowRemovalsRequest>,
+    ) -> Result<Response<v1::AllowRemovalsResponse>, Status> {
+        self.service.allow_removals(&caller(&request)?).await?;
+        Ok(answer(self.service.applied_index(), v1::AllowRemovalsResponse {}))
+    }
+
     async fn ping(&self, _request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
         let (node, log_index) = self.service.ping().await?;
         let version = env!("CARGO_PKG_VERSION").to_owned();

@@ -68,6 +68,7 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("drain_asked", "{actor} asked {node} to drain"),
     ("secret_changed", "{actor} set the secret {object}"),
     ("storage_adopted", "The storage {object} came into use"),
+    ("removals_allowed", "{actor} allowed removals after a restore"),
     ("marker_restored", "{actor} restored the marker of the storage {object}"),
     ("ip_list_entry_created", "{actor} listed the address {object}"),
     ("ip_list_entry_updated", "{actor} changed the list entry for {object}"),

@@ -1,4 +1,4 @@
-//! The REST handler that rewrites a storage's lost marker file.
+//! The REST handlers that rewrite a storage's lost marker file, and that allow removals after a restore.
 
 use std::sync::Arc;
 
@@ -27,4 +27,12 @@ pub(super) async fn restore_marker(
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
     service.restore_marker(&caller, &name, query.force).await?;
     Ok(JsonResponse::at(service.applied_index(), Message::new("Marker restored")))
+}
+
+pub(super) async fn allow_removals(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    service.allow_removals(&caller).await?;
+    Ok(JsonResponse::at(service.applied_index(), Message::new("Removals allowed")))
 }

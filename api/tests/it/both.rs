@@ -61,6 +61,8 @@ fn changes(verb: Verb) -> bool {
         SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
         SetUserSetup => true,
         ListAuthorities => false,
+        // It changes only a restored cluster.
+        AllowRemovals => false,
         ResendActions | DismissActions | RemoveUpload | RevokeLink | ChangePassword | ResetPassword => true,
         ListActions | ListUploads | ListLinks => false,
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout

@@ -153,6 +153,7 @@ impl EventText {
             Noted(Note::LeadershipMoves { to: None }) => event_text("transfer_asked", "cluster", &"", vec![]),
             Noted(Note::NodeDrains { node }) => event_text("drain_asked", "node", node, vec![]),
             Noted(Note::MarkerRestored { storage }) => event_text("marker_restored", "storage", storage, vec![]),
+            Noted(Note::RemovalsAllowed) => event_text("removals_allowed", "cluster", &"", vec![]),
             Noted(Note::AddressReleased { range }) => event_text("address_released", "address", range, vec![]),
             Import { source, moment, counts } => {
                 let (kind, counts): (_, &[_]) = match moment {

@@ -38,12 +38,15 @@ pub enum BackupCommand {
         #[arg(long)]
         with_history: bool,
     },
-    /// Verifies a backup and summarizes its contents. Needs no cluster.
+    /// Verifies a backup and summarizes its contents. Needs no cluster, and touches no storage.
     Inspect {
         file: PathBuf,
         /// File with the key of an encrypted backup. Without it, only the manifest can be read.
         #[arg(long)]
         key_file: Option<PathBuf>,
+        /// File with the cluster key. With it, the command checks that every secret opens.
+        #[arg(long, alias = "old-cluster-key-file")]
+        cluster_key_file: Option<PathBuf>,
     },
     /// Creates a new one-node cluster from a backup.
     Restore(RestoreArgs),
@@ -54,7 +57,9 @@ pub(super) async fn run(command: BackupCommand, globals: &Globals, machine: &Mac
         BackupCommand::Save { file, key_file, with_history } => {
             save(&Client::connect(globals).await?, &file, key_file, with_history).await
         }
-        BackupCommand::Inspect { file, key_file } => inspect(&file, key_file.as_deref()).map_err(failed),
+        BackupCommand::Inspect { file, key_file, cluster_key_file } => {
+            inspect(&file, key_file.as_deref(), cluster_key_file.as_deref(), machine).map_err(failed)
+        }
         BackupCommand::Restore(arguments) => {
             let notes = (machine.restore)(&arguments).map_err(failed)?;
             Ok(Output::from_notes(notes))
@@ -133,7 +138,12 @@ fn truncated_error() -> CliError {
     CliError::other("the node sent an incomplete backup: try again, perhaps through another node")
 }
 
-fn inspect(file: &Path, key_file: Option<&Path>) -> anyhow::Result<Output> {
+fn inspect(
+    file: &Path,
+    key_file: Option<&Path>,
+    cluster_key_file: Option<&Path>,
+    machine: &Machine,
+) -> anyhow::Result<Output> {
     let key = key_file.map(load_key).transpose()?;
     let mut reader = file::open(file, key.as_ref())?;
     let mut about = serde_json::to_value(&reader.manifest)?;
@@ -141,6 +151,7 @@ fn inspect(file: &Path, key_file: Option<&Path>) -> anyhow::Result<Output> {
     let encrypted = fields.remove("salt").is_some_and(|salt| !salt.is_null());
     fields.insert("encrypted".into(), json!(encrypted));
     if !reader.is_readable() {
+        anyhow::ensure!(cluster_key_file.is_none(), "the backup is encrypted: give its key with --key-file too");
         fields.insert("checked".into(), json!(false));
         return Ok(Output::one(about)
             .with_note("only the manifest could be read: give the key with --key-file to check the rest"));
@@ -150,6 +161,12 @@ fn inspect(file: &Path, key_file: Option<&Path>) -> anyhow::Result<Output> {
     let history = read_history(&mut reader, &state, |_| Ok(())).map_err(in_file)?;
     fields.insert("checked".into(), json!(true));
     fields.extend(content(&state));
+
+    let Some(cluster_key_file) = cluster_key_file else {
+        return Ok(summary(about, history).with_note("the secrets were not opened: check them with --cluster-key-file"));
+    };
+    let opened = (machine.try_restore)(&state, cluster_key_file)?;
+    fields.insert("secrets_opened".into(), json!(opened));
     Ok(summary(about, history))
 }
 

@@ -43,6 +43,10 @@ pub enum ClusterCommand {
         #[arg(long)]
         force: bool,
     },
+    /// Lets a restored cluster run retention and moves, and clean up the old cluster's uploads.
+    ///
+    /// Check the retention rules first, because they are those of the backup. Never run it in a drill.
+    AllowRemovals,
     /// Transfers leadership to the given node, or else to the most up-to-date one.
     Transfer { node: Option<u64> },
     /// Drains a node and stops it. The node reports not ready, refuses new sessions, and gives transfers a limited time
@@ -92,6 +96,10 @@ pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format
         ClusterCommand::RestoreMarker { storage, force } => {
             client.cluster().restore_marker(v1::RestoreMarkerRequest { storage: storage.clone(), force }).await?;
             Ok(Output::done(format!("storage {storage} has its marker")))
+        }
+        ClusterCommand::AllowRemovals => {
+            client.cluster().allow_removals(v1::AllowRemovalsRequest {}).await?;
+            Ok(Output::done("removals are allowed".to_owned()))
         }
         ClusterCommand::Transfer { node } => {
             let request = v1::TransferLeadershipRequest { node: node.unwrap_or(0) };

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use flotilla_model::State;
 
 pub struct Machine {
     /// Returns the data folder of the installed node.
@@ -11,6 +12,8 @@ pub struct Machine {
     pub recover: fn(&Path) -> Result<Recovery>,
     /// Creates a cluster from a backup, and returns notes for the operator.
     pub restore: fn(&RestoreArgs) -> Result<Vec<String>>,
+    /// Tries a restore of a saved state in memory, with the file of its cluster key. Returns the number of secrets.
+    pub try_restore: fn(&State, &Path) -> Result<usize>,
 }
 
 pub struct Recovery {
@@ -32,6 +35,9 @@ pub struct RestoreArgs {
     /// The new cluster keeps this key. Without it, a new cluster key and new host keys are generated.
     #[arg(long)]
     pub old_cluster_key_file: Option<PathBuf>,
+    /// Begins with an empty storage where the backup counts files and none is found.
+    #[arg(long)]
+    pub force: bool,
     /// The node's configuration file. `conf.d/*.toml` in its folder and FLOTILLA_SECTION__KEY variables override it.
     #[arg(long)]
     pub config: PathBuf,

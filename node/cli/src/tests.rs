@@ -19,8 +19,12 @@ use tokio_util::sync::CancellationToken;
 use super::output::{Data, Format};
 use super::{AdminCommand, Globals, Machine, Output, execute, failure};
 
-const NO_NODE: Machine =
-    Machine { data_folder: || None, recover: |_| anyhow::bail!("no node"), restore: |_| anyhow::bail!("no node") };
+const NO_NODE: Machine = Machine {
+    data_folder: || None,
+    recover: |_| anyhow::bail!("no node"),
+    restore: |_| anyhow::bail!("no node"),
+    try_restore: |_, _| anyhow::bail!("no node"),
+};
 
 struct Ready;
 

@@ -372,6 +372,17 @@ impl Storages {
                     state.name
                 ))
             }
+            (None, row)
+                if !row.is_some_and(|row| row.marker_written)
+                    && cluster.expects_files_in(&state.name)
+                    && !restore::has_counted_file(&cluster, &state.name, &*state.storage).await? =>
+            {
+                Err(format!(
+                    "the backup counts files in it, but none is found: is the share mounted? To begin with an empty \
+                     storage, run `flotilla cluster restore-marker {} --force`",
+                    state.name
+                ))
+            }
             (None, Some(row)) if row.marker_written || row.marker_by == self.cluster.node() => {
                 let marker = Marker { storage_id: row.storage_id.clone(), cluster_id: own_id.to_owned() };
                 self.write(state, marker).await

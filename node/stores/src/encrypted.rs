@@ -126,6 +126,10 @@ impl Storage for EncryptedStorage {
         self.inner.forget(account, guard).await
     }
 
+    async fn remove_leftovers(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.remove_leftovers(path, account, guard).await
+    }
+
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
         self.inner.scan(path, account, guard).await
     }

@@ -172,12 +172,12 @@ impl Storage for ObjectStorage {
         Ok(())
     }
 
+    async fn remove_leftovers(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.home(path, account).await?.remove_leftovers(self.max_lag(), guard).await
+    }
+
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
-        let home = self.home(path, account).await?;
-        if let Err(error) = home.remove_leftovers(self.max_lag(), guard).await {
-            tracing::debug!(account, %error, "leftovers in a store stay");
-        }
-        home.count(guard).await
+        self.home(path, account).await?.count(guard).await
     }
 
     async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {

@@ -204,6 +204,10 @@ pub trait Storage: Send + Sync + 'static {
     async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>>;
     /// Removes all staging folders of a deleted account.
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()>;
+    /// Removes abandoned uploads that no fence finds. Call it only while the account has no session.
+    async fn remove_leftovers(&self, _path: &str, _account: u64, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
     /// Counts the files and bytes in the root folder at `path` and in the account's staging folders. Runs `syncfs`
     /// first, and uses bounded memory.
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage>;

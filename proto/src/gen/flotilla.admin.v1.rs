@@ -700,7 +700,7 @@ pub struct GetRetentionRunResponse {
     pub size: u64,
     #[prost(uint64, tag = "7")]
     pub folders: u64,
-    /// The first problem of a failed run.
+    /// The first problem of a failed run, or why no run can begin.
     #[prost(string, tag = "8")]
     pub error: ::prost::alloc::string::String,
     #[prost(uint64, tag = "9")]
@@ -5944,6 +5944,10 @@ pub struct RestoreMarkerRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreMarkerResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowRemovalsRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowRemovalsResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetStatusRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterStatus {
@@ -6376,6 +6380,32 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Cluster", "RestoreMarker"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lets a restored cluster run retention and moves, and clean up the saved cluster's uploads. It changes nothing if they
+        /// are allowed already. Permission "\*".
+        pub async fn allow_removals(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AllowRemovalsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AllowRemovalsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Cluster/AllowRemovals",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Cluster", "AllowRemovals"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6424,6 +6454,15 @@ pub mod cluster_server {
             request: tonic::Request<super::RestoreMarkerRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RestoreMarkerResponse>,
+            tonic::Status,
+        >;
+        /// Lets a restored cluster run retention and moves, and clean up the saved cluster's uploads. It changes nothing if they
+        /// are allowed already. Permission "\*".
+        async fn allow_removals(
+            &self,
+            request: tonic::Request<super::AllowRemovalsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AllowRemovalsResponse>,
             tonic::Status,
         >;
     }
@@ -6710,6 +6749,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RestoreMarkerSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Cluster/AllowRemovals" => {
+                    #[allow(non_camel_case_types)]
+                    struct AllowRemovalsSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::AllowRemovalsRequest>
+                    for AllowRemovalsSvc<T> {
+                        type Response = super::AllowRemovalsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AllowRemovalsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::allow_removals(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AllowRemovalsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -145,6 +145,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::ResealSecrets(command) => reseal_secrets::apply(scope, command),
         Command::ChangeOfRole(command) => change_of_role::apply(scope, command),
         Command::Note(command) => note::apply(scope, command),
+        Command::BackupSaved => note::backup_saved(scope),
         Command::ChangeOfRoleSeen(command) => change_of_role::apply_inspected(scope, command),
         Command::RaiseFeatureLevel(to) => raise_feature_level::apply(scope, *to),
         Command::UpgradePassword(command) => upgrade_password::apply(scope, command),

@@ -136,4 +136,6 @@ pub enum Command {
     DeleteAutomation(Delete),
     Automation(Box<AutomationCommand>),
     Portal(Box<PortalCommand>),
+    /// Records that a node has sent a whole backup.
+    BackupSaved,
 }

@@ -132,3 +132,5 @@ pub const REMOVES_LIST_ENTRIES: u32 = 15;
 /// A source opens only an account that it has closed, and removes only groups that it has given. A directory creates no
 /// user whose row waits, and an import takes over the users that its directory has created.
 pub const SEPARATE_SOURCES: u32 = 15;
+/// A restored cluster removes nothing until an operator allows it, and the state has the time of the last backup.
+pub const SAFE_RESTORES: u32 = 15;

@@ -8,6 +8,9 @@ use crate::index::Indices;
 use crate::table::Table;
 use crate::*;
 
+/// The least number of log indices that are left for the entries that the saved cluster has made since the backup.
+const SKIPPED_INDICES: u64 = 1 << 32;
+
 impl State {
     /// Returns the initial state of a new cluster that is restored from this one.
     ///
@@ -18,8 +21,13 @@ impl State {
     ///
     /// `secrets` holds the re-encrypted secrets by name. All others are dropped.
     ///
-    /// `first` is the new cluster's first node, and is added in an entry of its own. Log indices continue from the
-    /// saved one, so no id in the saved state is reused. Fails if `first` is invalid.
+    /// `first` is the new cluster's first node, and is added in an entry of its own. Fails if `first` is invalid.
+    ///
+    /// That entry's index lies far ahead, so that no epoch equals one of the saved cluster, which may still run. It
+    /// follows the clock, so that two restores of one backup differ too.
+    ///
+    /// The cluster removes nothing until an operator allows it. It expects files in the storages that
+    /// [`Self::expect_files_in`] names.
     pub fn restored(
         &self,
         cluster_id: &str,
@@ -39,6 +47,8 @@ impl State {
         });
         state.settings = settings.map(Arc::new);
         state.stop_automations();
+        let first_index = wall.0.max(index + SKIPPED_INDICES);
+        table::restore(&mut state, Restoration { first_index, stops_removals: true, filled_storages: Vec::new() });
         state.bans = self.bans.rewritten(|row| row.automatic.is_none().then(|| row.clone()));
         state.indices.bans_by_end.clear();
         state.indices.folder_links.clear();
@@ -58,13 +68,20 @@ impl State {
         });
         state.indices = Indices { sessions_by_age: Default::default(), slots: Default::default(), ..state.indices };
         // The only member runs this program, so the level can rise at once.
-        let raise = Command::RaiseFeatureLevel(level::LOST_PERIODS);
+        let raise = Command::RaiseFeatureLevel(level::SAFE_RESTORES);
         let note = self.settings.iter().map(|saved| Command::Note(Note::Restored { from: saved.cluster_id.clone() }));
         let envelope = |command| Envelope { id: CommandId::Unnumbered, actor: "restore".to_owned(), command };
         let commands = [raise].into_iter().chain(note).chain([Command::PutNode(first)]).map(envelope).collect();
-        let applied = state.apply(index + 1, &Entry { time: state.meta.time, wall, commands });
+        let applied = state.apply(first_index, &Entry { time: state.meta.time, wall, commands });
         applied.replies.into_iter().collect::<Result<Vec<_>, _>>()?;
         Ok(state)
+    }
+
+    /// Names the storages that no node may adopt while they are empty. Call it only on the result of
+    /// [`Self::restored`], before that is saved.
+    pub fn expect_files_in(&mut self, storages: &[StorageName]) {
+        let expect = |row: &Restoration| Some(Restoration { filled_storages: storages.to_vec(), ..row.clone() });
+        self.restoration = self.restoration.rewritten(expect);
     }
 
     /// Returns a copy without the tables that end with the cluster. It names every table, so that a new one does not
@@ -87,6 +104,8 @@ impl State {
             storages: Table::default(),
             dead_epochs: Table::default(),
             answered_numbers: Table::default(),
+            restoration: Table::default(),
+            last_backup: Table::default(),
 
             // `restored` goes on to change these.
             meta: self.meta.clone(),

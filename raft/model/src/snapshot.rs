@@ -98,6 +98,8 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::Closure>(),
     section::<crate::DirectoryShare>(),
     section::<crate::SourceDirectory>(),
+    section::<crate::Restoration>(),
+    section::<crate::LastBackup>(),
 ];
 
 /// An error in reading a snapshot.

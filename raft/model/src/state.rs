@@ -68,6 +68,8 @@ pub struct State {
     pub(crate) automation_marks: Table<crate::AutomationMark>,
     pub(crate) pending_files: Table<crate::PendingFile>,
     pub(crate) leader_clock: Table<crate::LeaderClock>,
+    pub(crate) restoration: Table<crate::Restoration>,
+    pub(crate) last_backup: Table<crate::LastBackup>,
     pub(crate) recent_downloads: Table<crate::RecentDownloads>,
     pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
     pub(crate) script_tokens: Table<crate::record::portal::ScriptTokens>,

@@ -238,6 +238,8 @@ row!(crate::LastScan, 66, last_scans, crate::AccountId, |row| row.account);
 row!(crate::PendingFile, 67, pending_files, (crate::AutomationId, u64), |row| (row.id.clone(), row.job),
     indexed by crate::PendingFile::index, 1);
 row!(crate::LeaderClock, 68, leader_clock, (), |_row| ());
+row!(crate::Restoration, 75, restoration, (), |_row| ());
+row!(crate::LastBackup, 76, last_backup, (), |_row| ());
 row!(crate::record::tenancy::ReservedName, 60, reserved_names, Username, |row| row.username.clone());
 row!(crate::record::tenancy::StatusLock, 61, status_locks, Username, |row| row.username.clone());
 row!(crate::record::tenancy::FormerDelivery, 62, former_deliveries, crate::Selector, |row| row.users.clone());

@@ -8,7 +8,8 @@ use flotilla_auth::name;
 use flotilla_model::RetentionStage::{Finished, Open};
 use flotilla_model::command::{RulesCommand, RulesStep, UpdateUser, UserChange};
 use flotilla_model::{
-    Command, RequestId, Retention, RetentionCounts, Rule, State, TransferQuota, Transferred, User, UserPatch, WallTime,
+    Command, REMOVALS_STOPPED, RequestId, Retention, RetentionCounts, Rule, State, TransferQuota, Transferred, User,
+    UserPatch, WallTime,
 };
 use flotilla_proto::admin::v1;
 use flotilla_session::VPath;
@@ -93,12 +94,13 @@ impl Service {
             size: stat.size,
             changed_at: stat.ctime.0.unsigned_abs() * 1_000,
         });
+        let wait = state.removals_are_stopped().then(|| format!("for now: {REMOVALS_STOPPED}"));
         Ok(v1::PreviewRetentionRunResponse {
             expired: expired.collect(),
             files: found.counts.files,
             size: found.counts.bytes,
             folders: found.counts.folders,
-            skipped: found.skipped,
+            skipped: wait.into_iter().chain(found.skipped).collect(),
             error: found.problem.unwrap_or_default(),
             log_index: state.applied_index(),
         })
@@ -137,7 +139,8 @@ pub fn transfer_usage(state: &State, user: &User) -> v1::GetTransferUsageRespons
 pub fn retention_run(state: &State, user: &User) -> v1::GetRetentionRunResponse {
     let log_index = state.applied_index();
     let Some(run) = [Open, Finished].into_iter().find_map(|stage| state.retention_run(stage, &user.username)) else {
-        return v1::GetRetentionRunResponse { state: "none".into(), log_index, ..Default::default() };
+        let error = if state.removals_are_stopped() { REMOVALS_STOPPED.to_owned() } else { String::new() };
+        return v1::GetRetentionRunResponse { state: "none".into(), error, log_index, ..Default::default() };
     };
     let word = match run.stage() {
         Open if state.retention_runner(run).is_some() => "running",

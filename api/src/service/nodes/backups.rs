@@ -1,13 +1,18 @@
-//! A consistent snapshot of the replicated state and its history, for backups.
+//! A consistent snapshot of the replicated state and its history, for backups, and the operator's consent after a
+//! restore.
 
 use std::io::Write;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_archive::{History, Page, Search};
-use flotilla_model::State;
+use flotilla_cluster::Cluster;
+use flotilla_model::command::Note;
+use flotilla_model::level::SAFE_RESTORES;
+use flotilla_model::{Command, CommandId, State};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::save_backup_response::Part;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::access::Verb;
 use crate::backup::file::{Manifest, Writer};
@@ -21,11 +26,15 @@ use crate::service::{Caller, Service};
 /// The released name of this module, which filters in `log.level` may use.
 const LOG_TARGET: &str = "flotilla_api::service::backups";
 
+const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A backup that is ready to be sent.
 pub struct Backup {
     pub state: Arc<State>,
     /// The pages of the history, if it was requested.
     pages: Option<mpsc::Receiver<Page>>,
+    /// Tells that the last part was sent.
+    sent: oneshot::Sender<()>,
 }
 
 impl Service {
@@ -41,7 +50,27 @@ impl Service {
             with_history,
             "a backup was begun"
         );
-        Ok(Backup { pages: with_history.then(|| read_pages(self.history.clone(), Arc::clone(&state))), state })
+
+        let (sent, is_sent) = oneshot::channel();
+        if state.feature_level() >= SAFE_RESTORES {
+            tokio::spawn(record_time(Arc::clone(&self.cluster), is_sent));
+        }
+        Ok(Backup { pages: with_history.then(|| read_pages(self.history.clone(), Arc::clone(&state))), state, sent })
+    }
+
+    /// Lets a restored cluster remove files by itself (protocol rule 12.10).
+    pub async fn allow_removals(&self, caller: &Caller) -> Result<(), ApiError> {
+        caller.authorize(Verb::AllowRemovals)?;
+        if self.state(false).await?.removals_are_stopped() {
+            self.change(caller, None, Command::Note(Note::RemovalsAllowed)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether this node knows that a restore has stopped removals.
+    pub fn removals_are_stopped(&self, caller: &Caller) -> Result<bool, ApiError> {
+        caller.authorize(Verb::GetStatus)?;
+        Ok(self.local_state().removals_are_stopped())
     }
 
     /// Returns the file that `flotilla backup save` writes, encrypted if a key is given.
@@ -93,7 +122,13 @@ impl Backup {
 
     /// Passes each part after the manifest to `send`. It blocks. The history is checked as a restore checks it, so that
     /// a backup that could not be restored fails now.
-    pub(crate) fn send(self, mut send: impl FnMut(Part) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    pub(crate) fn send(mut self, send: impl FnMut(Part) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        self.send_parts(send)?;
+        let _ = self.sent.send(());
+        Ok(())
+    }
+
+    fn send_parts(&mut self, mut send: impl FnMut(Part) -> anyhow::Result<()>) -> anyhow::Result<()> {
         let mut end = v1::BackupEnd::default();
         let mut counted = |chunk: Vec<u8>| {
             (end.chunks, end.bytes) = (end.chunks + 1, end.bytes + chunk.len() as u64);
@@ -102,7 +137,7 @@ impl Backup {
         for chunk in self.state.to_snapshot() {
             send(Part::Chunk(counted(chunk)))?;
         }
-        let Some(mut pages) = self.pages else { return send(Part::End(end)) };
+        let Some(mut pages) = self.pages.take() else { return send(Part::End(end)) };
         let mut reader = HistoryReader::new(&self.state);
         while let Some(page) = pages.blocking_recv() {
             anyhow::ensure!(
@@ -126,6 +161,15 @@ impl Backup {
             end.missing.push(v1::BackupGap { first, last });
         }
         send(Part::End(v1::BackupEnd { events: coverage.events, ..end }))
+    }
+}
+
+/// Records the time of a backup in the state, if it is sent to its end.
+async fn record_time(cluster: Arc<dyn Cluster>, is_sent: oneshot::Receiver<()>) {
+    if is_sent.await.is_ok()
+        && let Err(error) = cluster.submit(CommandId::Unnumbered, "backup", Command::BackupSaved, RECORD_TIMEOUT).await
+    {
+        tracing::warn!(target: LOG_TARGET, sender = "backup", %error, "the time of a backup was not recorded");
     }
 }
 

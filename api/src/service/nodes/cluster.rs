@@ -69,6 +69,7 @@ impl Service {
         let archive_problem = self.history.archive.as_ref().and_then(|archive| archive.problem());
         let archive_problem =
             archive_problem.map(|why| format!("node {} cannot write its archive of events: {why}", status.node));
+        let restore_note = state.removals_are_stopped().then(|| flotilla_model::REMOVALS_STOPPED.to_owned());
         Ok(ClusterView {
             cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
             node: status.node,
@@ -81,7 +82,13 @@ impl Service {
             has_quorum: has_quorum(caller, &status),
             last_event: state.last_event_number(),
             feature_level: state.feature_level(),
-            notes: [notes(caller, &status, &nodes), reported_problems, Vec::from_iter(archive_problem)].concat(),
+            notes: [
+                notes(caller, &status, &nodes),
+                reported_problems,
+                Vec::from_iter(archive_problem),
+                Vec::from_iter(restore_note),
+            ]
+            .concat(),
             nodes,
         })
     }

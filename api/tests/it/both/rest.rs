@@ -111,6 +111,7 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         ListHostKeys => call(get, "/hostkeys", name, none),
         RotateHostKeys => call(Method::POST, "/hostkeys/rotate", name, none),
         ImportHostKeys => call(Method::POST, "/hostkeys/import", name, json!({"private_keys": []})),
+        AllowRemovals => call(Method::POST, "/cluster/allow-removals", name, none),
         RestoreMarker => call(Method::POST, "/storages/{name}/marker", "files", none),
         Import => None,
     }

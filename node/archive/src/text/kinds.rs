@@ -22,7 +22,7 @@ const KINDS: &str = "
     import_begun import_shown import_finished import_undone dump_loaded
     move_begun move_paused move_resumed move_cancelled move_failed move_switched move_ended
     cluster_initialised cluster_restored cluster_recovered node_added node_removed node_up node_down join_token_made
-    transfer_asked drain_asked secret_changed storage_adopted marker_restored address_released";
+    transfer_asked drain_asked secret_changed storage_adopted marker_restored address_released removals_allowed";
 
 /// Returns every kind that an event can have.
 pub fn kinds() -> impl Iterator<Item = &'static str> {

@@ -112,7 +112,8 @@ impl Inner {
         let alive: Vec<u64> = state.nodes().filter(|node| node.alive).map(|node| node.last_epoch.0).collect();
         let held: Vec<u64> = row.holders.keys().map(|(_, epoch)| epoch.0).collect();
         // An epoch is the index of its registration, so this node knows nothing about those above `known`.
-        let is_over = move |epoch: u64| epoch <= known && !alive.contains(&epoch) && !held.contains(&epoch);
+        let judged = state.first_removable_epoch().0..=known;
+        let is_over = move |epoch: u64| judged.contains(&epoch) && !alive.contains(&epoch) && !held.contains(&epoch);
         let left = storage.sweep(row.root.path(), row.id.0, Box::new(is_over), guard).await?;
         if let Some(epoch) = left.first() {
             self.mark_for_ended(row, Epoch(*epoch)).await?;

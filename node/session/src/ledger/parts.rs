@@ -60,6 +60,11 @@ impl Inner {
     /// Removes the partial upload files that have no record in the Raft log. The record is always written first, so a
     /// file that an up-to-date state does not list is an orphan.
     pub(super) async fn remove_unnoted_parts(&self, row: &Account, guard: &GuardRef) -> VfsResult<()> {
+        // The parts of the saved cluster have no record either.
+        if self.cluster.state().removals_are_stopped() {
+            return Ok(());
+        }
+
         let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };
         let is_unnoted = |file: &String| !is_noted(&self.cluster.state(), row.id, file);
         let mut files = parts.list(guard).await?;
@@ -79,7 +84,10 @@ impl Inner {
     /// scan has counted the upload's partial file, and has cleared the request to delete it.
     pub(super) async fn rescan_for_dropped_parts(&self, before: &State, row: &Account) -> VfsResult<()> {
         let now = self.cluster.state();
-        if now.feature_level() < FULL_HISTORY || now.noted_uploads(row.id) == before.noted_uploads(row.id) {
+        if now.feature_level() < FULL_HISTORY
+            || now.removals_are_stopped()
+            || now.noted_uploads(row.id) == before.noted_uploads(row.id)
+        {
             return Ok(());
         }
         let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };

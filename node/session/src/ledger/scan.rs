@@ -82,7 +82,14 @@ pub(super) async fn run(inner: Arc<Inner>) {
         return;
     }
     inner.scans.note_all();
+    let mut was_stopped = false;
     loop {
+        let is_stopped = inner.cluster.state().removals_are_stopped();
+        if was_stopped && !is_stopped {
+            inner.runtime.spawn(Arc::clone(&inner).clean_up_after_restore());
+        }
+        was_stopped = is_stopped;
+
         tokio::select! {
             () = tokio::time::sleep(inner.config.scan_every) => {}
             () = inner.stop.cancelled() => return,
@@ -133,6 +140,10 @@ impl Inner {
             if let Some(row) = state.account(*account).filter(|row| row.used.is_negative()) {
                 self.recounts.request(row, RecountCause::BelowZero);
             }
+            if state.account(*account).is_none() {
+                // `clean_up_deleted_accounts` takes it.
+                return true;
+            }
             let Some(row) = state.account(*account).filter(|row| state.wants_scan(row)) else { return false };
             let unfenced = state.dead_holders(row).any(|(_, _, holder)| !holder.fenced);
             if (!unfenced && has_to_wait(state, row)) || is_scanned_by_another(state, row, &lease) {
@@ -155,8 +166,12 @@ impl Inner {
     }
 
     /// Removes the staging folders of deleted accounts. This is safe because an account is deleted only once no node
-    /// uses it, and its id is never reused.
+    /// uses it, and its id is never reused. After a restore, the folders may hold the saved cluster's uploads too.
     fn clean_up_deleted_accounts(self: &Arc<Self>) {
+        if self.cluster.state().removals_are_stopped() {
+            return;
+        }
+
         let gone: Vec<AccountId> = {
             let mut noted = self.scans.noted.lock().expect("no panic while locked");
             let state = self.cluster.state();
@@ -174,6 +189,36 @@ impl Inner {
                 if let Err(error) = found.storage.forget(account.0, &NoGuard::shared()).await {
                     tracing::debug!(account = account.0, %error, "staging folders of an account that is gone stay");
                 }
+            }
+        }
+    }
+
+    /// Removes the saved cluster's uploads, once the operator has allowed it. An account that had any gets a scan. What
+    /// this pass misses goes with the account's next change or scan.
+    async fn clean_up_after_restore(self: Arc<Self>) {
+        let Some(lease) = self.cluster.lease() else { return };
+        let guard: GuardRef = Arc::new(LeaseGuard(Arc::clone(&lease)));
+        let accounts = Vec::from_iter(self.cluster.state().accounts().map(|row| row.id));
+
+        for account in accounts {
+            if self.stop.is_cancelled() || lease.is_dead() {
+                return;
+            }
+            tokio::task::consume_budget().await;
+
+            // The node that would scan the account first takes it.
+            let state = self.cluster.state();
+            let Some(row) = state.account(account) else { continue };
+            if !self.scan_delay(&state, &lease, account).is_zero() {
+                continue;
+            }
+
+            let cleared = async {
+                self.clear_ended(&state, row, None, &guard).await?;
+                self.remove_unnoted_parts(row, &guard).await
+            };
+            if let Err(error) = cleared.await {
+                tracing::debug!(account = account.0, %error, "uploads of the saved cluster stay");
             }
         }
     }
@@ -219,7 +264,14 @@ impl Inner {
 
     /// Counts the usage of the account's root and staging folders.
     pub(super) async fn count(&self, row: &Account, guard: &GuardRef) -> VfsResult<Amount> {
-        let usage = self.storage_of(row).await?.scan(row.root.path(), row.id.0, guard).await?;
+        let storage = self.storage_of(row).await?;
+        if !self.cluster.state().removals_are_stopped()
+            && let Err(error) = storage.remove_leftovers(row.root.path(), row.id.0, guard).await
+        {
+            tracing::debug!(account = row.id.0, %error, "leftovers in a store stay");
+        }
+
+        let usage = storage.scan(row.root.path(), row.id.0, guard).await?;
         // Verify the storage again, because its folder may have been swapped during the walk.
         self.storage_of(row).await?;
         Ok(Amount::of(usage.bytes, usage.files))

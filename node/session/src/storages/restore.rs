@@ -1,10 +1,10 @@
 //! Restores, at an operator's command, the lost marker file that identifies a storage as this cluster's (protocol rule
 //! 8.1).
 
-use flotilla_model::StorageName;
-use flotilla_vfs::{Marker, VfsError, sample};
+use flotilla_model::{State, StorageName};
+use flotilla_vfs::{Marker, Storage, VfsError, sample};
 
-use super::Storages;
+use super::{Storages, fresh_id};
 
 /// The maximum number of home folders to search for files, as evidence that the right storage is mounted.
 const MAX_HOMES: usize = 100;
@@ -15,7 +15,17 @@ impl Storages {
     /// Without `force`, some home folder in the storage must be non-empty, which rules out an unmounted share. On an
     /// object store, the node must also be able to read a file in that home.
     pub(crate) async fn restore_marker(&self, name: &StorageName, force: bool) -> Result<(), String> {
-        let (state, place) = (self.cluster.state(), self.by_name.get(name));
+        // A restored cluster has not adopted a storage that it has found empty.
+        let place = self.by_name.get(name);
+        let before = self.cluster.state();
+        if let Some(place) = place.filter(|_| before.expects_files_in(name) && before.storage(name).is_none()) {
+            if !force {
+                return self.usable(name).await.map(drop).map_err(|error| error.to_string());
+            }
+            self.adopt(&place.load_full(), fresh_id()).await?;
+        }
+
+        let state = self.cluster.state();
         let Some(((place, row), settings)) = place.zip(state.storage(name)).zip(state.settings()) else {
             return Err(format!("this node has no storage {name}"));
         };
@@ -44,4 +54,15 @@ impl Storages {
         };
         restored.await.and(self.usable(name).await.map(drop)).map_err(|error| error.to_string())
     }
+}
+
+/// Returns whether the storage has anything in one of the homes in which the state counts files.
+pub(super) async fn has_counted_file(state: &State, name: &StorageName, storage: &dyn Storage) -> Result<bool, String> {
+    for home in state.filled_homes(name) {
+        let is_used = storage.is_root_used(home.path()).await;
+        if is_used.map_err(|error| format!("its homes cannot be read: {error}"))? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

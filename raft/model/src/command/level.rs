@@ -43,6 +43,9 @@ impl Command {
             }
             Command::Ban(super::BanCommand::Add { .. }) => Some((crate::level::EXTENDS_BANS, "adding to a list entry")),
             Command::Note(super::Note::Recovered { .. }) => Some((crate::level::LOST_PERIODS, "a recovery")),
+            Command::Note(super::Note::RemovalsAllowed) | Command::BackupSaved => {
+                Some((crate::level::SAFE_RESTORES, "a record of a backup or a restore"))
+            }
             Command::Ban(_) => Some((crate::level::ACCOUNTS, "a block or safe list")),
             Command::RemoveUpload(_) => Some((FULL_HISTORY, "removing a kept upload")),
             Command::Directory(super::DirectoryCommand::Identified(_) | super::DirectoryCommand::Link(_)) => {

@@ -68,6 +68,8 @@ pub enum Note {
     Recovered {
         since: crate::WallTime,
     },
+    /// An operator lets a restored cluster remove files by itself again.
+    RemovalsAllowed,
 }
 
 /// Issues a login token after the admin's password was verified.

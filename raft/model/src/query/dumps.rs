@@ -79,6 +79,8 @@ impl State {
             meta: _,
             last_scans: _,
             leader_clock: _,
+            restoration: _,
+            last_backup: _,
             answered_requests: _,
             marked_requests: _,
             answered_numbers: _,

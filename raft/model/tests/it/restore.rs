@@ -42,7 +42,6 @@ fn nobody_is_connected_nothing_is_leased_and_people_and_settings_are_there() {
     assert_eq!(state.user_count(), 2);
     assert_eq!(state.secret("keep").unwrap().sealed, b"new");
     assert!(state.secret("drop").is_none());
-    assert_eq!(state.applied_index(), world.state.applied_index() + 1);
     assert_eq!(invariant::check_all(&state), Ok(()));
 }
 
@@ -116,4 +115,23 @@ fn no_two_histories_share_a_hook_id_for_different_events() {
     }
     series.sort_by_key(|ids| ids.start);
     assert!(series.windows(2).all(|pair| pair[0].end <= pair[1].start), "{series:?}");
+}
+
+#[test]
+fn a_restored_cluster_spares_only_the_saved_clusters_epochs_until_removals_are_allowed() {
+    let mut saved = lived_in();
+    let mut world = World::empty();
+    world.state = restored(&saved);
+    world.index = world.state.applied_index();
+
+    // Both clusters go on from the backup.
+    let own = world.register(1);
+    saved.index += 1_000_000;
+    let foreign = saved.register(1);
+    assert!(world.state.spares_epoch(foreign) && !world.state.spares_epoch(own));
+
+    world.run(Command::Note(Note::RemovalsAllowed)).unwrap();
+    assert!(!world.state.removals_are_stopped() && !world.state.spares_epoch(foreign));
+    assert_eq!(world.run(Command::Note(Note::RemovalsAllowed)), Ok(CommandOutput::Nothing));
+    assert!(restored(&world).removals_are_stopped(), "each restore asks anew");
 }

@@ -27,9 +27,28 @@ pub(super) fn of_reports(cx: &Context, facts: &Facts) -> [Finding; 2] {
 }
 
 /// Finds the concerns in the replicated state.
-pub(super) async fn of_records(cx: &Context) -> [Finding; 7] {
-    tokio::join!(watched_users(cx), hook(cx), automations(cx), scans(cx), moves(cx), wide_blocks(cx), first_step(cx))
-        .into()
+pub(super) async fn of_records(cx: &Context) -> [Finding; 8] {
+    tokio::join!(
+        restore(cx),
+        watched_users(cx),
+        hook(cx),
+        automations(cx),
+        scans(cx),
+        moves(cx),
+        wide_blocks(cx),
+        first_step(cx)
+    )
+    .into()
+}
+
+async fn restore(cx: &Context) -> Finding {
+    if !cx.service.removals_are_stopped(&cx.caller)? {
+        return Ok(Vec::new());
+    }
+
+    let title = html! { "A restore has stopped retention, moves and the clean-up of uploads" };
+    let detail = html! { "Check the retention rules, and then run " (ui::code("flotilla cluster allow-removals")) };
+    Ok(vec![of_cluster(Tone::Warn, title, detail)])
 }
 
 async fn wide_blocks(cx: &Context) -> Finding {

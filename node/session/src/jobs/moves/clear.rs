@@ -63,6 +63,9 @@ impl MoveAttempt {
 
     /// Fails if files remain in `home`. It uses a scan, which also counts object keys that no client can name.
     async fn check_empty(&self, home: &Home) -> Result<(), MoveError> {
+        // Leftovers that stay are no files of the user.
+        let _ = home.storage.remove_leftovers(home.place.path(), self.row.number.0, &home.guard).await;
+
         let scan = || home.storage.scan(home.place.path(), self.row.number.0, &home.guard);
         let mut left = scan().await?;
         if left.files > 0 {

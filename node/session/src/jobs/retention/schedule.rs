@@ -72,6 +72,10 @@ async fn make_passes(core: &Arc<Core>, interval: Duration) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
+        if core.services.cluster.state().removals_are_stopped() {
+            continue;
+        }
+
         let mut after = None;
         while let Some(users) = next_slice(core, &mut after) {
             for user in users {

@@ -140,6 +140,8 @@ pub(in crate::apply) fn remove_upload(scope: &mut Scope<'_>, command: &RemoveUpl
     let kept_in = |account| Some((account, scope.state.resumable_uploads(account).find(is_meant)?.clone()));
     let kept = scope.state.accounts_of(user).find_map(kept_in);
     let (account, kept) = kept.ok_or_else(|| Refusal::NameNotFound { name: format!("upload {file} of {username}") })?;
+    // A scan deletes the part, and cannot tell it from those of the saved cluster.
+    scope.state.check_removals_allowed()?;
     edit(scope, account, |update| {
         if !update.state().is_at_rest(account, &kept) {
             return Err(AccountRefusal::UploadInUse);

@@ -21,6 +21,7 @@ fn new_run(scope: &Scope<'_>, user: &User) -> Result<RetentionRun, Refusal> {
     if !user.has_retention() {
         return Err(Refusal::Invalid(format!("retention: {username} has no rule in force")));
     }
+    scope.state.check_removals_allowed()?;
     let (removed, error) = Default::default();
     Ok(RetentionRun { username, runner: None, started_at: scope.wall, finished_at: None, removed, error })
 }
