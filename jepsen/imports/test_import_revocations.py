@@ -23,6 +23,9 @@ SHARES = ["/one", "/two"]
 KINDS = ["address", "ftp", "permission", "name", "mount"]
 HARMLESS = {"additional_emails": ["b@example.com"]}
 RESTRICTING = {"require_password_change": True}
+MIN_ROUNDS = 6
+MAX_ROUNDS = 60
+MIN_CHECKED = 11
 
 
 @pytest.fixture(scope="module")
@@ -165,7 +168,11 @@ def test_random_revocations_arrive_whatever_was_edited(node, old, number):
     edited = {path_of(record): set() for record in records}
     faults = []
     checked = 0
-    for round_number in range(6):
+    for round_number in range(MAX_ROUNDS):
+        # Suspended users prove nothing, so the rounds go on until enough revocations are checked.
+        if round_number >= MIN_ROUNDS and checked >= MIN_CHECKED:
+            break
+
         for record in draw.sample(records, 3):
             kind = draw.choice([*KINDS, "groups"])
             edit(node, record, lambda stored, kind=kind: change(draw, old, stored, kind))
@@ -192,7 +199,7 @@ def test_random_revocations_arrive_whatever_was_edited(node, old, number):
             if not kinds and not any(map(is_unserved, own)) and held != given:
                 faults.append(f"round {round_number}: {name} has no edit, and differs in {sorted(held ^ given)}")
     assert not faults, "\n".join([f"broken promise P3, seed {seed}", *faults])
-    assert checked > 10, "the test proves nothing if all users are suspended"
+    assert checked >= MIN_CHECKED, "the test proves nothing if all users are suspended"
 
     everything = names + [f"group:{group['name']}" for group in old.dump["groups"]]
     old.plan(*options, "--without=filters.additional_emails", *(f"--overwrite={name}" for name in everything))
@@ -372,6 +379,41 @@ def test_an_unserved_restriction_suspends_only_the_sources_users_until_a_clean_r
     assert node.client(ann).listdir() == []
     assert rights_here(node, bob) == set()
     assert listed(old)["suspended"] == 0
+
+
+def test_an_edited_group_follows_its_source_after_an_undone_overwrite(node, old):
+    staff = old.group("staff", mount(old.folder("one"), "/one"), mount(old.folder("two"), "/two"))
+    ann = old.user("ann", staff)
+    old.move_in()
+    node.cli("group", "update", staff["name"], "--portal", "files")
+    old.plan("--apply", f"--overwrite=group:{staff['name']}")
+    old.undo()
+
+    for path in reversed(SHARES):
+        assert ("mount", path) in rights_here(node, ann)
+        staff["virtual_folders"] = staff["virtual_folders"][:-1]
+        [verdict] = old.plan("--apply").values()
+        assert verdict.startswith("change")
+        assert ("mount", path) not in rights_here(node, ann)
+
+    assert node.get(path_of(staff))["user_settings"]["filters"]["portal"] == ["files"]
+    assert node.client(ann).listdir() == []
+
+
+def test_unfollow_fails_while_a_run_is_open(node, old):
+    table = old.work / "many.csv"
+    table.write_text("login\n" + "".join(f"{old.name}-{number}\n" for number in range(3000)))
+    node.cli("import", "csv", table, "--source", old.name, "--plan", old.plan_file)
+    connection = ["--endpoint", node.admins[0], "--token-file", node.folder / "admin.token"]
+    node.spawn("interrupted", PROGRAM, "import", "apply", old.plan_file, *connection)
+    soon(lambda: old.name in node.cli("import", "list"), 30)
+    node.kill("interrupted")
+    assert listed(old)["phase"] == "staging"
+
+    pytest.raises(CommandFailed, node.cli, "import", "unfollow", old.name)
+
+    old.undo()
+    node.cli("import", "unfollow", old.name)
 
 
 @pytest.mark.long

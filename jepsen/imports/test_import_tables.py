@@ -124,6 +124,18 @@ def test_no_other_column_takes_the_place_of_a_lost_one(cluster, plan, tmp_path, 
     assert cluster.get(f"users/{name}") != before
 
 
+def test_a_repeated_field_does_not_hide_a_lost_column(cluster, plan, tmp_path):
+    options = ["--apply", "--field=status=enabled", "--field=status=paid"]
+    plan(*as_csv(tmp_path, [{"login": "twice", "enabled": "0", "paid": "1"}]), *options)
+    words = as_csv(tmp_path, [{"login": "twice", "paid": "1"}])
+    assert '"enabled"' in plan(*words, *options, code=4).stderr
+    assert cluster.get("users/twice")["status"] == 0
+
+    # The last round has now read only the second column.
+    plan(*words, "--apply", "--field=status=paid")
+    assert '"enabled"' in plan(*words, *options, code=1).stderr
+
+
 def test_a_lost_allow_list_stays_in_force_beside_an_empty_deny_list(cluster, plan, tmp_path):
     words = ["csv", "old.csv", "--apply", "--password-format=clear", *PORTAL]
     table = tmp_path / "old.csv"

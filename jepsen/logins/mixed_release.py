@@ -63,7 +63,7 @@ def restore(site):
         shutil.rmtree(site.folder / "node1/data")
         for marker in site.folder.glob("*/.flotilla/marker"):
             marker.unlink()
-        run(PROGRAM, "backup", "restore", BACKUP, "--config", config)
+        run(PROGRAM, "backup", "restore", BACKUP, "--config", config, "--force")
         site.restart(0)
 
     site.token = ok(get_token(site.admins[0], ADMIN)).json()["access_token"]

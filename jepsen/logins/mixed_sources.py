@@ -9,7 +9,7 @@ import json
 import sqlite3
 from dataclasses import dataclass
 
-from revocation_sources import CONTENT, MOUNT
+from revocation_sources import CONTENT, LDAP_SERVER, MOUNT, modify, write_bind_password
 from support.cluster import PROGRAM, Client
 from support.directories import OpenLdap
 from support.ftp_clients import PASSWORD, Ftp
@@ -41,13 +41,7 @@ home_below = '{homes}'
 ca_file = '{ldap.folder}/ldap.pem'
 groups = [{groups}]
 {more}
-[directory.ldap]
-url = '{ldap.urls[ldaps]}'
-base_dn = 'ou=ldaps,o=test'
-bind_dn = 'cn=admin,o=test'
-bind_password_file = '{ldap.folder}/password'
-filter = '(&(uid=%username%)(!(l=locked)))'
-key_attribute = 'description'
+{server}
 id_attribute = 'uid'
 require_group = true
 """
@@ -67,8 +61,7 @@ class Row:
 class Ldap(OpenLdap):
     def start(self):
         super().start()
-        (self.folder / "password").touch(0o600)
-        (self.folder / "password").write_text("secret\n")
+        write_bind_password(self)
         for group in LDAP_GROUPS:
             self.add_group(group)
 
@@ -79,13 +72,10 @@ class Ldap(OpenLdap):
         self.tool("ldapdelete", f"cn={group},o=test")
 
     def set_member(self, name, group, is_member):
-        self.modify(f"cn={group},o=test", "add" if is_member else "delete", "member", f"uid={name},ou=ldaps,o=test")
+        modify(self, f"cn={group},o=test", "add" if is_member else "delete", "member", f"uid={name},ou=ldaps,o=test")
 
     def set_locked(self, name, is_locked):
-        self.modify(f"uid={name},ou=ldaps,o=test", "replace", "l", "locked" if is_locked else "open")
-
-    def modify(self, dn, verb, attribute, value):
-        self.tool("ldapmodify", input=f"dn: {dn}\nchangetype: modify\n{verb}: {attribute}\n{attribute}: {value}\n")
+        modify(self, f"uid={name},ou=ldaps,o=test", "replace", "l", "locked" if is_locked else "open")
 
 
 class Site(FtpCluster):
@@ -115,7 +105,8 @@ class Site(FtpCluster):
     def directory(self, mapped):
         groups = [f"{{name = '{group}', member_of = 'cn={group},o=test', {MAPPINGS[group]}}}" for group in mapped]
         more = "after_import = 'crm'" if self.waits_for_import else ""
-        return DIRECTORY.format(homes=self.homes, ldap=self.ldap, groups=", ".join(groups), more=more)
+        server = LDAP_SERVER.format(ldap=self.ldap)
+        return DIRECTORY.format(homes=self.homes, ldap=self.ldap, groups=", ".join(groups), more=more, server=server)
 
     def add_person(self, name):
         self.ldap.person(name, "ldaps", f"description: {self.public_key}")

@@ -30,14 +30,7 @@ GRANTS = {
     "portal": {"user_settings": {"filters": {"portal": ["files", "links"]}}},
     "certificates": {"user_settings": {"filters": {"allow_certificates": True}}},
 }
-SECTIONS = """
-[[directory]]
-name = 'ldap'
-kind = 'ldap'
-recheck_seconds = 1
-home_below = '{homes}'
-ca_file = '{ldap.folder}/ldap.pem'
-groups = [{groups}]
+LDAP_SERVER = """
 [directory.ldap]
 url = '{ldap.urls[ldaps]}'
 base_dn = 'ou=ldaps,o=test'
@@ -45,6 +38,15 @@ bind_dn = 'cn=admin,o=test'
 bind_password_file = '{ldap.folder}/password'
 filter = '(&(uid=%username%)(!(l=locked)))'
 key_attribute = 'description'
+"""
+LDAP = """
+[[directory]]
+name = 'ldap'
+kind = 'ldap'
+recheck_seconds = 1
+home_below = '{homes}'
+ca_file = '{ldap.folder}/ldap.pem'
+groups = [{groups}]
 """
 HOOK = """
 [[directory]]
@@ -60,19 +62,27 @@ allowed_roles = ['*']
 EXTERNAL_LOGIN_SECONDS = 600
 
 
+def write_bind_password(ldap):
+    (ldap.folder / "password").touch(0o600)
+    (ldap.folder / "password").write_text("secret\n")
+
+
+def modify(ldap, dn, verb, attribute, value):
+    ldap.tool("ldapmodify", input=f"dn: {dn}\nchangetype: modify\n{verb}: {attribute}\n{attribute}: {value}\n")
+
+
 class Node(PortalCluster):
     def start(self, ldap, etc):
         self.ldap, self.etc, self.hooks = ldap, etc, Hooks()
         self.homes, self.share = self.folder / "files/homes", self.folder / "files/share"
-        (ldap.folder / "password").touch(0o600)
-        (ldap.folder / "password").write_text("secret\n")
+        write_bind_password(ldap)
 
         groups = [*GRANTS, *RESTRICTIONS]
         mappings = [
             f"{{name = '{name}', member_of = 'cn={name},o=test', primary = {json.dumps(name == 'certificates')}}}"
             for name in groups
         ]
-        settings = SECTIONS.format(homes=self.homes, ldap=ldap, groups=", ".join(mappings))
+        settings = (LDAP + LDAP_SERVER).format(homes=self.homes, ldap=ldap, groups=", ".join(mappings))
         for kind, seconds in [("pre-login", 1), ("external-auth", EXTERNAL_LOGIN_SECONDS)]:
             settings += HOOK.format(kind=kind, seconds=seconds, url=self.hooks.url, homes=self.homes)
         super().start(nodes=1, per_node={0: settings + (etc / "flotilla.toml").read_text()})
@@ -196,15 +206,10 @@ class InLdap(Account):
     def create(self):
         self.dn = self.node.ldap.person(self.name, "ldaps", f"description: {self.node.public_key}")
         for group in self.groups:
-            self.modify(f"cn={group},o=test", "add", "member", self.dn)
+            modify(self.node.ldap, f"cn={group},o=test", "add", "member", self.dn)
         if self.name == self.SYSTEM_NAME:
             self.node.cli("directory", "link", self.name)
         self.log_in()
-
-    def modify(self, dn, verb, attribute, value):
-        self.node.ldap.tool(
-            "ldapmodify", input=f"dn: {dn}\nchangetype: modify\n{verb}: {attribute}\n{attribute}: {value}\n"
-        )
 
     def revoke(self, kind):
         attributes = {"disabling": "l", "password": "userPassword", "key": "description"}
@@ -212,15 +217,15 @@ class InLdap(Account):
             self.exists = False
             self.node.ldap.tool("ldapdelete", self.dn)
         elif kind in attributes:
-            self.modify(self.dn, "replace", attributes[kind], "locked")
+            modify(self.node.ldap, self.dn, "replace", attributes[kind], "locked")
         else:
-            self.modify(f"cn={kind},o=test", "delete" if kind in GRANTS else "add", "member", self.dn)
+            modify(self.node.ldap, f"cn={kind},o=test", "delete" if kind in GRANTS else "add", "member", self.dn)
 
     def close(self):
         super().close()
         if self.name == self.SYSTEM_NAME:
             for group in GRANTS | RESTRICTIONS:
-                self.modify(f"cn={group},o=test", "replace", "member", "o=test")
+                modify(self.node.ldap, f"cn={group},o=test", "replace", "member", "o=test")
             if self.exists:
                 self.revoke("removal")
 

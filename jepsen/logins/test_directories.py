@@ -338,6 +338,22 @@ def test_an_imported_user_stays_exempt_from_its_hook(nodes, name, tmp_path, exem
     assert [attempt(nodes, name), attempt(nodes, name, "of the hook")] == expected
 
 
+def test_an_exempt_row_takes_its_user_from_the_hook_that_has_created_it(nodes, name, tmp_path):
+    given = whole(name, public_keys=[nodes.public_key], permissions={"/": ["*"], "/in": ["*"]})
+    nodes.answer("auth", name, lambda asked: given if asked["password"] == "of the hook" else {"username": ""})
+    assert attempt(nodes, name, "of the hook") == ACCEPTED
+
+    row = whole(name, password=PASSWORD_HASH, home_dir=str(nodes.homes / name), permissions={"/": ["list"]})
+    dump = tmp_path / "dump.json"
+    dump.write_text(json.dumps({"users": [row | {"filters": {"hooks": {"external_auth_disabled": True}}}]}))
+    options = ["--source", name, "--plan", tmp_path / "plan", "--checked-by", "auth", "--apply"]
+    nodes.cli("import", "sftpgo", dump, *options)
+
+    assert [attempt(nodes, name), attempt(nodes, name, "of the hook")] == [ACCEPTED, REFUSED]
+    user = nodes.get(f"users/{name}")
+    assert user["permissions"] == {"/": ["list"]} and not user.get("public_keys")
+
+
 def test_a_later_exemption_suspends_the_user_until_the_hooks_rights_are_dropped(nodes, name, tmp_path):
     user = whole(name, password=PASSWORD_HASH, home_dir=str(nodes.homes / name), permissions={"/": ["list"]})
     other = whole(name + "-other", home_dir=str(nodes.homes / f"{name}-other"))

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import bcrypt
 import pytest
-from revocation_sources import EXTERNAL_LOGIN_SECONDS, SOURCES, ByExternalAuth, ByPreLogin, InLdap, Node
+from revocation_sources import EXTERNAL_LOGIN_SECONDS, SOURCES, ByExternalAuth, ByPreLogin, InLdap, Node, modify
 from revocation_ways import LOGIN, WAYS, logged_in, with_token
 from support.directories import ACCEPTED, REFUSED, OpenLdap, reason
 from support.ftp_clients import PASSWORD
@@ -139,7 +139,7 @@ def test_a_recheck_follows_the_entry_and_not_its_name(node, ldap, stack):
     soon(lambda: not has_token() and not has_link(), RECHECK_WAIT)
     assert not has_token()
 
-    account.modify(account.dn, "delete", "l", "locked")
+    modify(node.ldap, account.dn, "delete", "l", "locked")
     assert has_link() and not has_token()
 
 
@@ -188,8 +188,8 @@ def test_ldap_revokes_what_an_admin_gave_first(node, has_other_edits):
     granted = {field: node.get(path)[field] for field in ["groups", "public_keys"]}
 
     def change_in_ldap(verb):
-        account.modify("cn=group,o=test", verb, "member", account.dn)
-        account.modify(account.dn, verb, "description", node.public_key)
+        modify(node.ldap, "cn=group,o=test", verb, "member", account.dn)
+        modify(node.ldap, account.dn, verb, "description", node.public_key)
         assert account.log_in() == ACCEPTED
 
     change_in_ldap("delete")

@@ -4,6 +4,7 @@ A failed test prints its steps, which can be pasted into a test of their own.
 """
 
 import contextlib
+import json
 import os
 import random
 import re
@@ -12,6 +13,8 @@ import pytest
 from mixed_release import restore
 from mixed_sources import LDAP_GROUPS, WAYS, serving
 from mixed_story import Story
+from support.directories import REFUSED, attempt, reason, whole
+from support.servers import ok
 
 # It has logins after a closed row, an imported group, a refused row, a takeover and a deleted LDAP group.
 GATE_SEED = 1165
@@ -243,6 +246,89 @@ def test_a_round_disables_a_directorys_user_whose_row_is_marked_as_deleted(story
     assert site.log_in("gone") is None and site.log_in("reused") == set()
 
 
+def test_a_directory_creates_no_user_whose_row_is_marked_as_deleted(story):
+    site = story.site
+    for name in ["left", "purged", "rowless"]:
+        story.add_person(name, "staff")
+
+    def import_rows(*deleted):
+        table = site.folder / "leavers.csv"
+        table.write_text("login,deleted\ncolleague,0\n" + "".join(f"{name},1\n" for name in deleted))
+        options = ["--source", "leavers", "--field=deleted=deleted", "--checked-by", "corp"]
+        site.cli("import", "csv", table, *options, "--plan", site.folder / "leavers.plan", "--apply")
+
+    import_rows("Left", "purged")
+    assert [attempt(site, name) for name in ["left", "LEFT", "purged"]] == [REFUSED] * 3
+    assert "marked as deleted" in reason(site, "left")
+    assert site.log_in("rowless") == set()
+
+    import_rows("Left")
+    site.cli("import", "unfollow", "leavers")
+    assert site.log_in("left") is None and site.log_in("purged") == set()
+
+    site.cli("import", "undo", "leavers", "--all")
+    assert site.log_in("left") == set()
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_directory_removes_its_groups_from_a_loaded_user(story, is_removed):
+    site = story.site
+    name = f"loaded{int(is_removed)}"
+    story.add_person(name, "staff", "share")
+    story.log_in(name)
+    story.set_restriction("admin", name, "common-group", True)
+    dump = site.get("dumpdata?output-data=1&scopes=users")
+    dump["users"] = [user for user in dump["users"] if user["username"] == name]
+
+    site.ldap.set_member(name, "share", False)
+    assert site.log_in(name) == {"common-group"}
+    if is_removed:
+        site.cli("user", "remove", name)
+    ok(site.rest("POST", "loaddata", dump))
+
+    assert site.log_in(name) == {"common-group"}
+
+
+def test_a_row_and_a_group_that_lift_each_others_limits_keep_the_user_out(story):
+    site = story.site
+    for name in ["known", "first"]:
+        story.add_person(name, "staff", "ldap-group")
+    group = site.get("groups/ldap-group")
+
+    def let_group_allow(*ranges):
+        settings = group["user_settings"] | {"filters": {"allowed_ip": ranges}}
+        ok(site.rest("PUT", "groups/ldap-group", group | {"user_settings": settings}))
+
+    def run_round(**allowed):
+        users = [
+            whole(name, home_dir=str(site.homes / name), filters={"allowed_ip": allowed[name]}) for name in allowed
+        ]
+        dump = site.folder / "limits.json"
+        dump.write_text(json.dumps({"users": users}))
+        site.cli("import", "sftpgo", dump, "--checked-by", "corp", "--plan", dump.with_suffix(".plan"), "--apply")
+
+    def check(name):
+        return site.get(f"users/{name}/access?address=127.0.0.1")
+
+    let_group_allow("127.0.0.0/8")
+    try:
+        run_round(known=["127.0.0.0/8"], first=["127.0.0.1/32"])
+        assert not check("first")["allowed"] and "allowed_ip" in str(check("first"))
+        assert site.log_in("first") is None
+        assert check("known")["allowed"] and site.log_in("known") == {"ldap-group"}
+
+        wider = ["127.0.0.0/8", "192.0.2.0/24"]
+        let_group_allow(*wider)
+        run_round(known=["127.0.0.0/8"], first=wider)
+        assert "suspended" in str(check("known")) and "would lift each other" in str(check("known"))
+        assert [site.log_in(name) for name in ["known", "first"]] == [None, {"ldap-group"}]
+
+        run_round(known=wider, first=wider)
+        assert site.log_in("known") == {"ldap-group"}
+    finally:
+        ok(site.rest("PUT", "groups/ldap-group", group))
+
+
 def test_a_login_keeps_the_groups_of_a_user_whom_an_admin_has_added(story):
     story.add_person("added", "staff", "ldap-group")
     home = ["--home-dir", story.site.homes / "added"]
@@ -258,6 +344,8 @@ def test_a_tenant_cannot_take_the_name_of_a_person_whom_ldap_would_admit(story):
     statuses = [site.tenant.rest("POST", "users", site.record(username=name)).status_code for name in ["bob", "Bob"]]
 
     assert all(400 <= status < 500 for status in statuses), statuses
+    dry_run = site.tenant.rest("POST", "users/bob/preview?create=true", site.record(username="bob"))
+    assert dry_run.status_code == statuses[0] and "is taken" in dry_run.text
     assert story.log_in("bob") == set()
     assert site.tenant.add(username="kiosk")["role"] == "tenant"
 

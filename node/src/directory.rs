@@ -108,7 +108,7 @@ fn bounds(section: &DirectorySection) -> DirectoryBounds {
         name: section.name,
         new_users_only: section.new_users_only,
         after_import: section.after_import.and_then(|name| flotilla_auth::name::record_name(&name).ok()),
-        has_mapped_groups: matches!(section.kind, DirectoryKind::Ldap | DirectoryKind::Tahoe),
+        is_hook: !matches!(section.kind, DirectoryKind::Ldap | DirectoryKind::Tahoe),
         home_below: section.home_below,
         stores: if section.kind == DirectoryKind::Tahoe { vec![section.gateway] } else { section.allowed_stores },
         folders: section.allowed_folders,

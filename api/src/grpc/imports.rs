@@ -161,6 +161,11 @@ impl Imports for GrpcAdapter {
                 self.importer().note_directory(&caller, &source, request.directory, request.has_waiting_rows).await?;
                 StepsOutcome::default()
             }
+            Step::NoteDeletedRows => {
+                let names = request.deleted_names.into_iter().collect();
+                self.importer().note_deleted_rows(&caller, &source, request.directory, names).await?;
+                StepsOutcome::default()
+            }
             Step::NoteColumns => {
                 let steps = vec![RunStep::NoteColumns(request.source_columns)];
                 self.importer().advance_run(&caller, &source, request.run, steps).await?

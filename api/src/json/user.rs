@@ -21,7 +21,7 @@ use crate::service::request::checks::PasswordKind;
 pub use filters::rules_to_json;
 pub(crate) use filters::{FiltersBody, RulesShown, Totp, TransferLimits, is_unset};
 pub(crate) use rules::MountBody;
-pub(crate) use shown::{Filesystem, Nothing, UserShown, permissions_shown};
+pub(crate) use shown::{Filesystem, Nothing, UserShown, membership_shown, permissions_shown};
 
 /// The body of a user request. `known.rs` lists further accepted fields. Any other field is refused.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -107,10 +107,10 @@ fn user_fields(schema: &mut schemars::Schema) {
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Membership")]
 pub(crate) struct MembershipBody {
-    name: String,
+    pub name: String,
     /// The kind of membership: 1 for the primary group, 2 for a secondary group, 3 for plain membership.
     #[schemars(range(min = 1, max = 3))]
-    r#type: u32,
+    pub r#type: u32,
 }
 
 /// A marker type that gives a user permission its OpenAPI schema. The schema is a string, not an enum, because few

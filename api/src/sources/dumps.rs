@@ -1,5 +1,6 @@
 //! Exports and loads all records in SFTPGo's JSON format, with password hashes.
 
+mod directory_groups;
 mod export;
 mod folders;
 mod groups;

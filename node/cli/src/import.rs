@@ -2,6 +2,7 @@
 
 mod apply;
 mod deleted;
+mod directory;
 mod doubts;
 mod follow;
 mod link;

@@ -11829,6 +11829,10 @@ pub struct AdvanceRunRequest {
     pub directory: ::prost::alloc::string::String,
     #[prost(bool, tag = "10")]
     pub has_waiting_rows: bool,
+    /// For STEP_NOTE_DELETED_ROWS: the names of the rows that are marked as deleted. Each is given as the first 8 bytes of
+    /// the SHA-256 of its lowercase NFC form, in little-endian order.
+    #[prost(fixed64, repeated, tag = "11")]
+    pub deleted_names: ::prost::alloc::vec::Vec<u64>,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -11877,6 +11881,8 @@ pub mod advance_run_request {
         NoteColumns = 15,
         /// Records `directory` and `has_waiting_rows`. It belongs to no run.
         NoteDirectory = 16,
+        /// Records `directory` and `deleted_names`. It belongs to no run.
+        NoteDeletedRows = 17,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -11902,6 +11908,7 @@ pub mod advance_run_request {
                 Self::NoteRows => "STEP_NOTE_ROWS",
                 Self::NoteColumns => "STEP_NOTE_COLUMNS",
                 Self::NoteDirectory => "STEP_NOTE_DIRECTORY",
+                Self::NoteDeletedRows => "STEP_NOTE_DELETED_ROWS",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11924,6 +11931,7 @@ pub mod advance_run_request {
                 "STEP_NOTE_ROWS" => Some(Self::NoteRows),
                 "STEP_NOTE_COLUMNS" => Some(Self::NoteColumns),
                 "STEP_NOTE_DIRECTORY" => Some(Self::NoteDirectory),
+                "STEP_NOTE_DELETED_ROWS" => Some(Self::NoteDeletedRows),
                 _ => None,
             }
         }

@@ -150,6 +150,7 @@ impl State {
             directory_links: self.directory_links.clone(),
             directory_shares: self.directory_shares.clone(),
             source_directories: self.source_directories.clone(),
+            deleted_rows: self.deleted_rows.clone(),
             closures: self.closures.clone(),
             totps: self.totps.clone(),
             setups: self.setups.clone(),

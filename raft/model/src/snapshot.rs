@@ -100,6 +100,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::SourceDirectory>(),
     section::<crate::Restoration>(),
     section::<crate::LastBackup>(),
+    section::<crate::DeletedRows>(),
 ];
 
 /// An error in reading a snapshot.

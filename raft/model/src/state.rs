@@ -39,6 +39,7 @@ pub struct State {
     pub(crate) row_identities: Table<crate::RowIdentity>,
     pub(crate) source_columns: Table<crate::SourceColumns>,
     pub(crate) source_directories: Table<crate::SourceDirectory>,
+    pub(crate) deleted_rows: Table<crate::DeletedRows>,
     pub(crate) uploads: Table<Uploads>,
     pub(crate) last_scans: Table<crate::LastScan>,
     pub(crate) pending_actions: Table<PendingAction>,

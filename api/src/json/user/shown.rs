@@ -200,7 +200,7 @@ impl UserShown {
     }
 }
 
-fn membership_shown(member: &MemberOf) -> MembershipBody {
+pub(crate) fn membership_shown(member: &MemberOf) -> MembershipBody {
     let r#type = match member.membership {
         Membership::Primary => 1,
         Membership::Secondary => 2,

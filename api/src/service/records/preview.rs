@@ -102,6 +102,7 @@ impl Service {
         WithSecret { record: mut spec, sealed }: WithSecret<UserSpec>,
     ) -> Result<Preview, ApiError> {
         caller.authorize(Verb::CreateUser)?;
+        self.check_name_is_free_in_directories(caller, &username).await?;
         keep_role(caller, &mut spec.role)?;
         self.preview_user(caller, UserChange::Create(CreateUser { username, spec }), sealed).await
     }

@@ -108,7 +108,11 @@ impl Service {
     }
 
     /// Keeps a tenant from taking the name of a person whom an LDAP server admits, and who has not logged in yet.
-    async fn check_name_is_free_in_directories(&self, caller: &Caller, username: &Username) -> Result<(), ApiError> {
+    pub(super) async fn check_name_is_free_in_directories(
+        &self,
+        caller: &Caller,
+        username: &Username,
+    ) -> Result<(), ApiError> {
         caller.authorize(Verb::CreateUser)?;
         let Some(core) = self.core.as_ref().filter(|_| caller.role.is_some()) else { return Ok(()) };
 

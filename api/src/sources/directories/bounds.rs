@@ -14,8 +14,8 @@ pub struct DirectoryBounds {
     pub new_users_only: bool,
     /// The source whose rows must be imported before the directory creates users.
     pub after_import: Option<Name>,
-    /// Whether the groups of an answer come from the section's mappings. A hook names all groups of a user.
-    pub has_mapped_groups: bool,
+    /// Whether the directory is a hook, which names all groups of a user. A server's come from the section's mappings.
+    pub is_hook: bool,
     /// The folder that holds the homes, or empty if there is none.
     pub home_below: String,
     pub stores: Vec<String>,

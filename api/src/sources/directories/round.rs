@@ -6,7 +6,7 @@ use flotilla_auth::name;
 use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
 use flotilla_model::level::{DIRECTORY_LINKS, SEPARATE_SOURCES};
 use flotilla_model::{
-    AccountId, Command, CommandId, GroupSpec, HookCredentials, MappedGroups, Rule, State, Status, User, UserSpec,
+    AccountId, Command, CommandId, GroupSpec, HookCredentials, MappedGroups, Name, Rule, State, Status, User, UserSpec,
     Username, WallTime, merge,
 };
 use flotilla_session::Credential;
@@ -93,6 +93,11 @@ impl Round<'_> {
         if self.question.recheck.is_some() && self.user.is_none() {
             return Ok(self.bounds.refused("names a user who has no record"));
         }
+        if let Some(source) = self.source_of_deleted_row() {
+            return Ok(self
+                .bounds
+                .refused(&format!("names a user whose row the source {source} has marked as deleted")));
+        }
         let Proposal { given, mapped, filesystem, sealed, credentials } = self.proposal().await?;
         let merged = self.user.map(|user| self.state.merge_answer(user, given.clone(), mapped.as_ref()));
         if let Some(field) = merged.as_ref().and_then(|merged| merged.unapplied.first()) {
@@ -148,6 +153,16 @@ impl Round<'_> {
         Ok(refusal.as_ref().map_or(DirectoryVerdict::Accepted(user), refused))
     }
 
+    /// Returns the source whose deleted row keeps the directory from creating this user.
+    fn source_of_deleted_row(&self) -> Option<&Name> {
+        if self.user.is_some() {
+            return None;
+        }
+
+        let folded = name::folded(self.username().as_str());
+        self.state.source_of_deleted_row(&self.bounds.name, self.bounds.after_import.as_ref(), &folded)
+    }
+
     /// Disables a refused user whose hook cannot be asked again, so that its sessions and certificates end. The status
     /// counts as the hook's, so the next answer that can be applied enables the user.
     async fn close_account(&self, given: UserSpec, credentials: HookCredentials) -> Result<(), ApiError> {
@@ -180,7 +195,7 @@ impl Round<'_> {
 
     /// Returns the groups that a server gives in a completed answer. A hook has no groups of its own.
     fn mapped_groups(&self, completed: &UserSpec) -> Result<Option<MappedGroups>, ApiError> {
-        if !self.bounds.has_mapped_groups || self.state.feature_level() < SEPARATE_SOURCES {
+        if self.bounds.is_hook || self.state.feature_level() < SEPARATE_SOURCES {
             return Ok(None);
         }
 

@@ -8,6 +8,7 @@ use futures::StreamExt;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::directory_groups::{self, DirectoryGroups};
 use super::{Dumps, VERSION};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -52,6 +53,9 @@ struct Rest {
     /// Flotilla, which rehashes the password, or get a new password. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hash_unknown_to_sftpgo: Vec<String>,
+    /// The groups that LDAP or Tahoe gave to each user, and can therefore remove. Omitted if there are none.
+    #[serde(skip_serializing_if = "DirectoryGroups::is_empty")]
+    directory_groups: DirectoryGroups,
 }
 
 /// A record with its password's hash.
@@ -97,6 +101,11 @@ impl Dumps<'_> {
             version: VERSION,
             left_out,
             hash_unknown_to_sftpgo: if has_users { unknown_to_sftpgo(Arc::clone(&state)).await? } else { Vec::new() },
+            directory_groups: if has_users {
+                groups_of_directories(Arc::clone(&state)).await?
+            } else {
+                DirectoryGroups::new()
+            },
         };
         let rest = text(&rest)?;
         // The body is `{"users":[`, the users, `],`, and `rest` without its opening brace.
@@ -121,6 +130,11 @@ async fn unknown_to_sftpgo(state: Arc<State>) -> Result<Vec<String>, ApiError> {
     let is_unknown = |user: &&Arc<User>| user.password_hash.as_deref().is_some_and(|hash| !is_known_to_sftpgo(hash));
     let names = move || state.users_after(None).filter(is_unknown).map(|user| user.username.to_string()).collect();
     tokio::task::spawn_blocking(names).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
+}
+
+async fn groups_of_directories(state: Arc<State>) -> Result<DirectoryGroups, ApiError> {
+    let section = move || directory_groups::shown(&state);
+    tokio::task::spawn_blocking(section).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
 /// Encodes the next chunk of a dump's users as JSON array items, starting after the username `after`. If more users may

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::directory_groups::DirectoryGroups;
 use crate::error::{ApiError, Code};
 use crate::json::body::{FromJsonBody, deserialize_body, parse_body};
 use crate::json::shape::JsonRecord;
@@ -48,6 +49,8 @@ pub struct DumpInput {
     pub(super) left_out: Value,
     /// Ignored.
     hash_unknown_to_sftpgo: Value,
+    /// The groups that LDAP or Tahoe gave to each user, and can therefore remove.
+    pub(super) directory_groups: Option<DirectoryGroups>,
 }
 
 impl DumpInput {
@@ -86,6 +89,7 @@ impl DumpInput {
             admins: _,
             roles: _,
             ip_lists: _,
+            directory_groups: _,
             // These only describe the dump.
             version: _,
             left_out: _,

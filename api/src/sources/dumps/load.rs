@@ -1,6 +1,6 @@
 //! Loads a dump, and counts what became of its records.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cluster::new_request_id;
 use flotilla_model::command::AccountCommand;
@@ -129,7 +129,7 @@ type Ids = (Option<RequestId>, Option<RequestId>);
 
 impl Writer<'_> {
     async fn write(&self, loaded: ValidatedDump) -> Result<Option<AppliedChange>, ApiError> {
-        let ValidatedDump { roles, folders, groups, users, admins, ip_lists } = loaded;
+        let ValidatedDump { roles, folders, groups, users, admins, ip_lists, directory_groups } = loaded;
         let names: Vec<Username> = users.iter().map(|(name, ..)| name.clone()).collect();
         let folder_names: Vec<Name> = folders.iter().map(|(name, _)| name.clone()).collect();
         // The blocks hold before a new user can log in.
@@ -137,7 +137,7 @@ impl Writer<'_> {
         done = merge_outcomes(done, self.write_records(roles).await?);
         done = merge_outcomes(done, self.write_records(folders).await?);
         done = merge_outcomes(done, self.write_records(groups).await?);
-        done = merge_outcomes(done, self.write_users(users).await?);
+        done = merge_outcomes(done, self.write_users(users, &directory_groups).await?);
         done = merge_outcomes(done, self.write_records(admins).await?);
         if self.options.mode == LoadMode::ReplaceAndDisconnect {
             done = merge_outcomes(done, self.service.disconnect_users(self.caller, &names).await?);
@@ -198,12 +198,21 @@ impl Writer<'_> {
         change_each(self.numbered(rows), write).await
     }
 
-    async fn write_users(&self, rows: Vec<UserRow>) -> Result<Option<AppliedChange>, ApiError> {
+    async fn write_users(
+        &self,
+        rows: Vec<UserRow>,
+        directory_groups: &BTreeMap<Username, Command>,
+    ) -> Result<Option<AppliedChange>, ApiError> {
         let write = async |((first, second), (name, spec, omitted)): (Ids, UserRow)| {
             let created = self.service.store_new_user(self.caller, first, name.clone(), spec.clone()).await;
             let replacement = self.service.replace_user(self.caller, second, name.clone(), None, spec, omitted);
             let done = self.finish_record(RecordKind::User, created.map(|created| created.changed), replacement).await;
-            done.map_err(|error| write_error(RecordKind::User, name.as_str(), error))
+            let in_user = |error| write_error(RecordKind::User, name.as_str(), error);
+            let Some(done) = done.map_err(in_user)? else { return Ok(None) };
+
+            let Some(note) = directory_groups.get(&name) else { return Ok(Some(done)) };
+            let noted = self.service.change(self.caller, None, note.clone()).await;
+            noted.map(|noted| Some(done.merge(noted))).map_err(in_user)
         };
         change_each(self.numbered(rows), write).await
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_auth::name;
 use flotilla_model::command::{CreateUser, Put, WriteCondition};
+use flotilla_model::level::SEPARATE_SOURCES;
 use flotilla_model::{
     AdminSpec, BanSpec, Command, FolderSpec, GroupSpec, HTTP, Name, RoleSpec, State, UserSpec, Username,
 };
@@ -45,6 +46,8 @@ pub(super) struct ValidatedDump {
     pub users: Vec<UserRow>,
     pub admins: Vec<Row<AdminSpec>>,
     pub ip_lists: Vec<ListRow>,
+    /// The commands that record which groups a directory gave to each user.
+    pub directory_groups: BTreeMap<Username, Command>,
 }
 
 impl ValidatedDump {
@@ -65,7 +68,11 @@ impl ValidatedDump {
             users: parse_users(service, loading, body.users).await?,
             admins: parse_records(service, loading, body.admins).await?,
             ip_lists: parse_ip_lists(service, loading, body.ip_lists)?,
+            directory_groups: super::directory_groups::parse(body.directory_groups.unwrap_or_default())?,
         };
+        if !dump.directory_groups.is_empty() {
+            service.require_feature_level(SEPARATE_SOURCES, "a dump with directory_groups")?;
+        }
         // The users of Flotilla's own dump get the rights that they had before.
         if is_own {
             dump.omit_no_rules();

@@ -178,6 +178,28 @@ impl Importer<'_> {
         Ok(())
     }
 
+    /// Records the names under which the source's directory must create no user.
+    pub(crate) async fn note_deleted_rows(
+        &self,
+        caller: &Caller,
+        source: &Name,
+        directory: String,
+        names: BTreeSet<u64>,
+    ) -> Result<(), ApiError> {
+        let state = self.service.local_state();
+        let is_known = match state.deleted_rows(source) {
+            Some(known) => known.directory == directory && known.names == names,
+            None => names.is_empty(),
+        };
+        if is_known || state.source(source).is_none() || state.feature_level() < SEPARATE_SOURCES {
+            return Ok(());
+        }
+
+        let step = RunStep::NoteDeletedRows { directory, names };
+        self.propose(caller, Command::AdvanceRun(AdvanceRun { source: source.clone(), run: 0, step })).await?.reply?;
+        Ok(())
+    }
+
     pub(super) async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
         Ok(self
             .service

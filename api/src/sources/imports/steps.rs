@@ -30,7 +30,12 @@ impl Importer<'_> {
                 rows.into_iter().map(|row| suspension_step(step, row)).collect::<Result<_, _>>()?
             }
             Step::NoteRows => rows.chunks(MAX_NOTED_ROWS).map(noting_step).collect::<Result<_, _>>()?,
-            Step::Records | Step::Report | Step::Follow | Step::NoteColumns | Step::NoteDirectory => Vec::new(),
+            Step::Records
+            | Step::Report
+            | Step::Follow
+            | Step::NoteColumns
+            | Step::NoteDirectory
+            | Step::NoteDeletedRows => Vec::new(),
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
             Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],

@@ -19,7 +19,7 @@ use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
 
 use super::link::{RetryingClient, batch};
-use super::{records, report, undo};
+use super::{directory, records, report, undo};
 use crate::failure::{CONFLICT, CliError};
 use crate::output::Output;
 use crate::progress::ProgressBar;
@@ -77,7 +77,7 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
                 // A later run has overtaken the plan, and has brought its own notes.
                 Err(error) if error.exit_code() == CONFLICT.into() => {}
                 Err(error) => return Err(error),
-                Ok(()) => link.note_directory(&source, plan.summary.directory.as_ref()).await?,
+                Ok(()) => directory::note(plan, link).await?,
             }
         }
         return Ok(Output::done(format!("{source}: the plan changes nothing")));
@@ -89,7 +89,7 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
         return Ok(report::run(link, &run, "this plan was applied before"));
     }
     // The directory creates no user while the run is open.
-    link.note_directory(&run.name, plan.summary.directory.as_ref()).await?;
+    directory::note(plan, link).await?;
     if run.phase() == Phase::Staging {
         send_suspensions(plan, link, &mut run, Verdict::Suspend, Step::Suspend).await?;
         send_suspensions(plan, link, &mut run, Verdict::Overdue, Step::NoteOverdue).await?;

@@ -99,16 +99,15 @@ pub(super) async fn end(link: &mut RetryingClient, source: &str) -> Result<Outpu
         return Err(CliError::not_found(format!("there is no source {source}: see `flotilla import list`")));
     }
 
+    // This fails while a run is open, which holds the directory back too.
+    let request = v1::PreparePlanRequest { source: source.into() };
+    let prepared = link.call(async |mut node| node.prepare_plan(request.clone()).await).await?;
+
     link.expect_rounds(source, None).await?;
-    link.report_round(source, None).await;
+    link.record_round(source, None).await?;
 
     // An older node holds no directory back.
-    let request = v1::PreparePlanRequest { source: source.into() };
-    if link
-        .call(async |mut node| node.prepare_plan(request.clone()).await)
-        .await
-        .is_ok_and(|plan| plan.holds_directories)
-    {
+    if prepared.holds_directories {
         link.note_directory(source, Some(&Directory::default())).await?;
     }
     Ok(Output::done(format!("{source}: no further round is expected; its users stay as they are")))

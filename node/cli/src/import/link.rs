@@ -104,11 +104,16 @@ impl RetryingClient {
 
     /// Tells the cluster how a source's round has ended. An older node cannot record that, so errors are ignored.
     pub async fn report_round(&mut self, source: &str, failure: Option<&CliError>) {
+        let _ = self.record_round(source, failure).await;
+    }
+
+    /// Like [`Self::report_round`], but returns the error.
+    pub async fn record_round(&mut self, source: &str, failure: Option<&CliError>) -> Result<(), CliError> {
         let mut failure = failure.map(CliError::to_string).unwrap_or_default();
         failure.truncate(failure.floor_char_boundary(flotilla_model::ImportFailure::MAX_REASON_BYTES));
         let (source, step) = (source.to_owned(), Step::Report.into());
         let request = v1::AdvanceRunRequest { source, step, failure, ..Default::default() };
-        let _ = self.call(async |mut node| node.advance_run(request.clone()).await).await;
+        self.call(async |mut node| node.advance_run(request.clone()).await).await.map(drop)
     }
 
     /// Tells the cluster which directory checks the source's users, and whether it must wait for rows.

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use flotilla_model::DeletedRows;
 use flotilla_proto::admin::v1;
 use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::mapping::Mapping;
-use flotilla_sql_import::plan::{Plan, PlanHeader, Writer, folder_of};
+use flotilla_sql_import::plan::{Plan, PlanHeader, Verdict, Writer, folder_of};
 use flotilla_sql_import::row::{DELETED, Outcome, Row};
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
@@ -155,9 +156,19 @@ impl Job<'_> {
             file.add(&entry, &mut summary)?;
         }
         if prepared.holds_directories {
+            let has_too_many_deleted = summary.count(&[Verdict::Skipped]) > DeletedRows::MAX_NAMES as u64;
+            if has_too_many_deleted {
+                let most = DeletedRows::MAX_NAMES;
+                summary.notes.push(format!(
+                    "more than {most} rows are skipped, so a directory of this source creates no user: purge the deleted rows"
+                ));
+            }
+
             // A plan of only revocations leaves all new users out.
-            let has_waiting_rows =
-                revocations.has_waiting_rows || summary.held.is_some() || scope == Scope::Revocations;
+            let has_waiting_rows = revocations.has_waiting_rows
+                || has_too_many_deleted
+                || summary.held.is_some()
+                || scope == Scope::Revocations;
             summary.note_directory(&revocations.directory, has_waiting_rows);
         }
         let tally =

@@ -4,9 +4,9 @@
 
 use flotilla_sql_import::plan::{Plan, Verdict};
 
-use super::apply;
 use super::link::RetryingClient;
 use super::plan::{Job, Scope};
+use super::{apply, directory};
 use crate::failure::{CONFLICT, CliError};
 
 /// Runs a round, and returns the lines that tell its result. `show` gets the plan before it is applied.
@@ -57,7 +57,7 @@ async fn revocations(job: &Job<'_>, link: &mut RetryingClient) -> Result<Option<
     let changes = [Verdict::Change, Verdict::Disable];
     let done = match plan.summary.count(&changes) + plan.summary.count_records(&changes) {
         0 if !apply::changes_suspensions(&plan)? => {
-            link.note_directory(&job.name, plan.summary.directory.as_ref()).await?;
+            directory::note(&plan, link).await?;
             None
         }
         _ => Some(apply::write(&plan, link).await?.notes.join("; ")),

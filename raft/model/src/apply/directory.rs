@@ -9,12 +9,12 @@ use crate::command::{
 use crate::event::EventKind;
 use crate::level::{IMPORT_REVOCATIONS, SEPARATE_SOURCES};
 use crate::{
-    CommandOutput, DirectoryShare, DirectoryUser, HookCredentials, LogIndex, MappedGroups, Name, Party, Refusal, Reply,
-    Status, User, UserSpec, Username,
+    CommandOutput, DirectoryShare, DirectoryUser, HookCredentials, LogIndex, MappedGroups, MemberOf, Name, Party,
+    Refusal, Reply, Status, User, UserSpec, Username,
 };
 
 /// The maximum length of a directory's name, of an entry's id and of a user's name in lowercase.
-const MAX_NAME: usize = 512;
+pub(super) const MAX_NAME: usize = 512;
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &DirectoryCommand) -> Reply {
     match command {
@@ -23,6 +23,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DirectoryCommand) -> Reply 
         DirectoryCommand::Identified(identified) => store_linked(scope, identified, None),
         DirectoryCommand::Mapped(identified, mapped) => store_linked(scope, identified, Some(mapped)),
         DirectoryCommand::Link(row) => link::replace(scope, row),
+        DirectoryCommand::NoteGroups(username, groups) => note_groups(scope, username, groups),
     }
 }
 
@@ -35,7 +36,10 @@ pub(super) fn bounds(command: &DirectoryCommand) -> Result<(), Refusal> {
     };
     match command {
         DirectoryCommand::Answer(answer) => of_answer(answer),
-        DirectoryCommand::Reset(_) => Ok(()),
+        DirectoryCommand::NoteGroups(_, groups) if groups.len() > validate::MAX_LIST => {
+            Err(validate::invalid("directory_groups", "a user has too many groups"))
+        }
+        DirectoryCommand::Reset(_) | DirectoryCommand::NoteGroups(..) => Ok(()),
         DirectoryCommand::Mapped(_, mapped) if mapped.groups.len() > validate::MAX_LIST => {
             Err(validate::invalid("answer", "it has too many groups"))
         }
@@ -121,6 +125,19 @@ fn update(
     }
     status::set(scope, &user.username, closed);
     Ok((done, merged.given))
+}
+
+/// Lets a server's next answer remove the groups that it gave in another cluster.
+fn note_groups(scope: &mut Scope<'_>, username: &Username, groups: &[MemberOf]) -> Reply {
+    if scope.state.feature_level() < SEPARATE_SOURCES {
+        return Err(validate::invalid("directory_groups", format_args!("they need feature level {SEPARATE_SOURCES}")));
+    }
+    let user = change_user::expect(scope, username, None)?;
+
+    let has_created = scope.state.is_created_by_login(&user);
+    let mapped = Some(MappedGroups { groups: groups.to_vec(), has_mappings: true });
+    scope.put(DirectoryShare { username: username.clone(), has_created, mapped });
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 fn reset(scope: &mut Scope<'_>, username: &Username) -> Reply {

@@ -97,6 +97,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     scope.remove::<FollowedSource>(&name);
     scope.beside_budget(|scope| scope.remove::<SourceColumns>(&name));
     scope.beside_budget(|scope| scope.remove::<crate::SourceDirectory>(&name));
+    scope.beside_budget(|scope| scope.remove::<crate::DeletedRows>(&name));
     Ok(())
 }
 
@@ -111,7 +112,8 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     let is_meant = |row: &Source| {
         let run = if command.step.is_note() { row.effective_run() } else { row.run };
         run == command.run
-            || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. } | RunStep::NoteDirectory { .. })
+            || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. })
+            || command.step.is_for_directory()
     };
     let row = scope.get::<Source>(&command.source).filter(|row| is_meant(row)).ok_or_else(overtaken)?;
     let source = Source::clone(&row);
@@ -122,6 +124,9 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         (_, RunStep::NoteColumns(columns)) => note_columns(scope, source.name, columns),
         (_, RunStep::NoteDirectory { directory, has_waiting_rows }) => {
             waiting::note(scope, source.name, directory, *has_waiting_rows)
+        }
+        (_, RunStep::NoteDeletedRows { directory, names }) => {
+            waiting::note_deleted(scope, source.name, directory, names)
         }
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
         (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),

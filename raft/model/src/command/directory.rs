@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DirectoryLink, HookCredentials, LogIndex, MappedGroups, UserSpec, Username};
+use crate::{DirectoryLink, HookCredentials, LogIndex, MappedGroups, MemberOf, UserSpec, Username};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DirectoryCommand {
@@ -14,6 +14,8 @@ pub enum DirectoryCommand {
     Link(DirectoryLink),
     /// The answer of an LDAP server or of Tahoe's account server. Only the groups in it are its own.
     Mapped(Box<IdentifiedAnswer>, MappedGroups),
+    /// Records which groups a server gave to a user who was loaded from a dump.
+    NoteGroups(Username, Vec<MemberOf>),
 }
 
 /// Creates a user, or updates the fields that no admin has edited.

@@ -1,6 +1,6 @@
 //! The steps of an import. Each is idempotent, so an importer that was killed sends them all again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -122,6 +122,11 @@ pub enum RunStep {
         directory: String,
         has_waiting_rows: bool,
     },
+    /// Records the source's [`crate::DeletedRows`]. It belongs to no run.
+    NoteDeletedRows {
+        directory: String,
+        names: BTreeSet<u64>,
+    },
 }
 
 /// A group as its source has it.
@@ -139,6 +144,11 @@ impl RunStep {
         use RunStep::{ChangeGroup, Follow, Narrow, Resume, Suspend};
         matches!(self, Narrow { .. } | ChangeGroup { .. } | Suspend { .. } | Resume { .. } | Follow { .. })
             || self.is_note()
+    }
+
+    /// Returns whether the step holds a directory back, which needs feature level `SEPARATE_SOURCES`.
+    pub(crate) fn is_for_directory(&self) -> bool {
+        matches!(self, RunStep::NoteDirectory { .. } | RunStep::NoteDeletedRows { .. })
     }
 
     pub(crate) fn is_note(&self) -> bool {

@@ -51,10 +51,10 @@ impl Command {
             Command::Directory(super::DirectoryCommand::Identified(_) | super::DirectoryCommand::Link(_)) => {
                 Some((crate::level::DIRECTORY_LINKS, "a link to a directory's entry"))
             }
-            Command::Directory(super::DirectoryCommand::Mapped(..)) => {
+            Command::Directory(super::DirectoryCommand::Mapped(..) | super::DirectoryCommand::NoteGroups(..)) => {
                 Some((crate::level::SEPARATE_SOURCES, "a directory's own groups"))
             }
-            Command::AdvanceRun(advance) if matches!(advance.step, super::RunStep::NoteDirectory { .. }) => {
+            Command::AdvanceRun(advance) if advance.step.is_for_directory() => {
                 Some((crate::level::SEPARATE_SOURCES, "this step of an import"))
             }
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),

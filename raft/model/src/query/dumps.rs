@@ -60,7 +60,8 @@ impl State {
             row_identities: _,
             source_columns: _,
             source_directories: _,
-            // This belongs to `directory_users`.
+            deleted_rows: _,
+            // A dump has its groups. The rest belongs to `directory_users`.
             directory_shares: _,
             // `NEVER_DUMPED` names these.
             portal_users: _,

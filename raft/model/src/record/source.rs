@@ -1,8 +1,9 @@
 //! The provenance of imported users: a [`Source`] for each table or file, and an [`Origin`] for each user.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::{GroupSpec, LogIndex, Name, User, UserSpec, Username};
 
@@ -172,6 +173,27 @@ pub struct SourceDirectory {
     pub directory: String,
     /// Whether the source has a row for which the cluster has no user.
     pub has_waiting_rows: bool,
+}
+
+/// The rows that a source has marked as deleted. Its directory creates no user under their names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletedRows {
+    pub source: Name,
+    /// As in [`SourceDirectory`].
+    pub directory: String,
+    /// The [`DeletedRows::digest`] of each name.
+    pub names: BTreeSet<u64>,
+}
+
+impl DeletedRows {
+    /// The maximum number of names. They must fit into one request.
+    pub const MAX_NAMES: usize = 50_000;
+
+    /// Returns what stands for a name in lowercase. Two names with one digest would both be refused.
+    pub fn digest(folded: &str) -> u64 {
+        let hash = Sha256::digest(folded);
+        u64::from_le_bytes(std::array::from_fn(|at| hash[at]))
+    }
 }
 
 /// What tells the row of an imported user from a later row of the same name.

@@ -35,7 +35,7 @@ impl Section {
             "shares" => Section::NotImported("their owners make new links in the portal"),
             "configs" => Section::Configs,
             "left_out" => Section::LeftOut,
-            "version" | "hash_unknown_to_sftpgo" => Section::Metadata,
+            "version" | "hash_unknown_to_sftpgo" | "directory_groups" => Section::Metadata,
             _ => Section::Unknown,
         }
     }

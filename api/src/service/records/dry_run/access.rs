@@ -8,6 +8,7 @@ use flotilla_model::command::OpenSession;
 use flotilla_model::{
     Amount, Cidr, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, PortalRight, Refusal, State, User,
 };
+use flotilla_session::credentials::directory::DirectoryVerdict;
 use flotilla_session::login::filters::{LoginAttempt, address_allowed, check_portal_right, login_ruling, setup_ruling};
 use flotilla_session::rules::{LocalTime, Operation, Ruling, Source, TimeZone};
 use flotilla_session::{HomeStorage, Protocol, VPath};
@@ -95,8 +96,8 @@ impl Service {
         self.core.as_ref().map(|core| core.home_storage(user)).unwrap_or_default()
     }
 
-    /// Checks a login and one operation. It changes no files, and ignores symlinks and missing folders. It does not
-    /// ask hooks or directories.
+    /// Checks a login and one operation. It changes no files, and ignores symlinks and missing folders. It asks an
+    /// LDAP server about the name, but no hook.
     pub async fn check_access(
         &self,
         caller: &Caller,
@@ -105,7 +106,8 @@ impl Service {
     ) -> Result<AccessAnswer, ApiError> {
         caller.authorize(Verb::GetUser)?;
         let (state, user) = self.find(caller, username, false).await?;
-        let mut rulings = self.login_rulings(caller, &state, &user, question)?;
+        let by_directory = self.directory_ruling(caller, &user).await;
+        let mut rulings = self.login_rulings(caller, &state, &user, question, by_directory)?;
         if let Some((wanted, folder)) = &question.operation()? {
             let (storage, failure) = self.storage_at(&state, &user, folder);
             let (name, case_folding) = (question.file.as_bytes(), storage.case_folding);
@@ -145,6 +147,7 @@ impl Service {
         state: &State,
         user: &User,
         question: &AccessQuestion,
+        by_directory: Option<Ruling>,
     ) -> Result<Rulings, ApiError> {
         let home = self.home_storage(user);
         let local_time = self.core.as_ref().map_or_else(|| LocalTime::now(&TimeZone::UTC), |core| core.local_time());
@@ -169,13 +172,31 @@ impl Service {
             ("listener", self.listener_ruling(protocol, has_tls)),
             ("ban", self.address_ruling(caller, state, address, protocol).filter(|_| is_given)),
             ("login", Some(login_by(method))),
-            ("credential", Some(credential(user, method, home))),
+            ("credential", Some(by_directory.unwrap_or_else(|| credential(user, method, home)))),
             ("credential", store_in_portal(user, protocol, home)),
             ("credential", unfinished_setup(state, user, protocol, method)),
             ("credential", later_steps(state, user, protocol, home)),
             ("session", session(state, user, protocol, method)),
             ("storage", home.is_refused.then(refused_storage)),
         ])
+    }
+
+    /// Returns what a login would make of the user's LDAP entry, if the caller may see what directories say.
+    async fn directory_ruling(&self, caller: &Caller, user: &User) -> Option<Ruling> {
+        caller.authorize(Verb::CheckDirectories).ok()?;
+        let directory = self.directories_for(Some(user)).into_iter().find(|directory| directory.has_entries())?;
+        let finding = self.core.as_ref()?.look_up(directory, user.username.as_str()).await?;
+
+        let name = directory.name();
+        let source = Source::Directory(name.into());
+        match finding.verdict {
+            Ok(DirectoryVerdict::Accepted(_)) => {
+                Some(source.allows(format!("directory {name} knows the user, and checks its credential")))
+            }
+            Ok(DirectoryVerdict::Refused(why)) => Some(source.refuses(why)),
+            Ok(_) => None,
+            Err(why) => Some(source.refuses(format!("directory {name} gives no usable answer: {why}"))),
+        }
     }
 
     /// Returns the storage that holds a folder, and the reason if it is a mount that this node cannot open.

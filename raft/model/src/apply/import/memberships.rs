@@ -18,6 +18,18 @@ impl State {
         self.last_row(user).map(|row| row.groups).unwrap_or_default()
     }
 
+    /// Returns the groups that a server gives and the user's import does not. A dump carries them.
+    pub fn groups_only_of_directory(&self, user: &User) -> Option<Vec<MemberOf>> {
+        let mut groups = match self.mapped_groups(user) {
+            Some(mapped) if mapped.has_mappings => mapped.groups.clone(),
+            _ => return None,
+        };
+
+        let imported = self.imported_memberships(user);
+        groups.retain(|one| !has(&imported, &one.group));
+        Some(groups)
+    }
+
     /// Returns the joined groups before and after a server's answer.
     pub(crate) fn groups_around_answer(&self, user: &User, now: &MappedGroups) -> (Vec<MemberOf>, Vec<MemberOf>) {
         let imported = self.imported_memberships(user);

@@ -180,7 +180,8 @@ fn merged_rights(state: &State, user: &User, last: Option<&UserSpec>, row: &User
         return own.clone().narrowed(&own, &Rights::of_user(row));
     };
 
-    let (mut last, mut now) = (last.clone(), row.clone());
+    let mut last = last.clone();
+    let mut now = row.clone();
 
     // A takeover that ends the directory's say also ends its groups.
     if state.creator(user).is_none() || user.rules.checked_by == row.rules.checked_by {

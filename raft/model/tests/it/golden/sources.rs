@@ -44,5 +44,16 @@ fn the_records_of_separate_sources_stay_the_same() {
     let parties = [Party::Admin, Party::Tenant, Party::Import, Party::Directory];
     now += &format!("{}\n", hex(&codec::encode(&(removal, parties))));
 
+    let names = [DeletedRows::digest("ann")].into();
+    let step = RunStep::NoteDeletedRows { directory: "corp".into(), names };
+    let groups = vec![MemberOf { group: kept("staff"), membership: Membership::Primary }];
+    for command in [
+        Command::AdvanceRun(AdvanceRun { source: kept("old"), run: 0, step }),
+        Command::Directory(DirectoryCommand::NoteGroups(name("u"), groups)),
+    ] {
+        world.run(command.clone()).unwrap();
+        now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry(command).encode()));
+    }
+
     hold_against_golden("separate_sources.txt", &now, "the stored bytes or the behaviour of level 15 have changed");
 }
