@@ -37,6 +37,8 @@ pub enum Draft {
     Cut(u64),
     /// It still runs, has failed, or was cut and a later file has its name.
     Blocked,
+    /// A restore or a recovery may have lost its note.
+    Unknown,
 }
 
 /// The last size that the session gave for a name, compared with the content that the OPEN would meet.
@@ -116,7 +118,8 @@ pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Ref
     }
 
     match name.draft {
-        Draft::None => change_stored(flags, name, start),
+        Draft::Unknown if may_resume(flags, name, start) => Err(Refusal::MustStartAgain),
+        Draft::None | Draft::Unknown => change_stored(flags, name, start),
         Draft::Cut(kept) => continue_draft(flags, kept, name.last_size, start),
         Draft::Blocked => start_again(flags, start, false).ok_or(Refusal::MustStartAgain),
     }
@@ -131,6 +134,18 @@ pub fn depends_on_start(flags: Flags, name: NameState) -> bool {
 /// `scp` sends these flags for a whole file, and lftp for a resume. Only the start tells them apart.
 fn may_overlay(flags: Flags) -> bool {
     flags.create && !flags.append && !flags.read
+}
+
+/// Returns whether the client may be sending the rest of a file. An append that follows no size sends a whole record.
+fn may_resume(flags: Flags, name: NameState, start: Start) -> bool {
+    match start {
+        Start::Length(length) => length > 0,
+        _ if flags.append => name.last_size != LastSize::None,
+        // A database writes anywhere in its file.
+        Start::At(offset) if flags.read => Some(offset) >= name.stored,
+        Start::At(offset) => offset > 0,
+        Start::Unknown | Start::Never => false,
+    }
 }
 
 fn change_stored(flags: Flags, name: NameState, start: Start) -> Result<Action, Refusal> {

@@ -73,3 +73,22 @@ fn a_whole_upload_is_never_refused() {
         }
     }
 }
+
+#[test]
+fn a_lost_note_refuses_every_resume_and_no_plain_append() {
+    for (flags, name, start) in all_inputs() {
+        let known = NameState { stored: Some(9), draft: Draft::None, ..name };
+        let lost = NameState { draft: Draft::Unknown, ..known };
+        let after_size = NameState { last_size: LastSize::Fits, ..lost };
+
+        let extends_file = flags.append || matches!(start, Start::At(9) | Start::Length(9));
+        if extends_file {
+            assert_ne!(decide(flags, after_size, start), Ok(Action::Edit), "{flags:?} {start:?}");
+        }
+
+        let is_plain_append = flags.append && !matches!(start, Start::Length(_));
+        if is_plain_append || flags.truncate || !flags.write || start == Start::At(0) {
+            assert_eq!(decide(flags, lost, start), decide(flags, known, start), "{flags:?} {start:?}");
+        }
+    }
+}

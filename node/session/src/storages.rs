@@ -3,6 +3,7 @@
 //! A marker file in each storage names the storage and its cluster. A background task, separate from lease renewal,
 //! reads it four times per lease TTL.
 
+pub(crate) mod breaks;
 pub(crate) mod own;
 mod passphrase;
 mod restore;
@@ -40,6 +41,8 @@ pub(crate) struct StorageState {
     refused: ArcSwap<Option<Refusal>>,
     /// Whether this process has ever verified that the storage belongs to this cluster.
     was_usable: AtomicBool,
+    /// Whether the log has learnt which copy of the storage this is.
+    is_copy_logged: AtomicBool,
     /// The accounts whose files are known to fit the passphrase, or its absence. `None` if no such check is needed, as
     /// for a configured storage, whose marker shows it.
     checked_accounts: Option<PassphraseChecks>,
@@ -68,6 +71,7 @@ impl StorageState {
             name,
             refused,
             was_usable: false.into(),
+            is_copy_logged: false.into(),
             checked_accounts: None,
             uploads: UploadHealth::default(),
         })
@@ -81,6 +85,7 @@ impl StorageState {
             name,
             refused: ArcSwap::default(),
             was_usable: false.into(),
+            is_copy_logged: false.into(),
             checked_accounts,
             uploads: UploadHealth::default(),
         })
@@ -356,7 +361,7 @@ impl Storages {
                 "its marker names another storage, {}: are the folders of the nodes shared?",
                 marker.storage_id
             )),
-            (Some(_), Some(row)) if row.marker_written => Ok(MarkerCheck::Usable),
+            (Some(_), Some(row)) if row.marker_written => self.log_copy(state).await.map(|()| MarkerCheck::Usable),
             (Some(marker), Some(_)) => self.report_marker_written(state, marker).await,
             (Some(_), None) => Err("its marker names a storage that this cluster does not know".into()),
             // The marker was written during our read.

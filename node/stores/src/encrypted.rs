@@ -97,6 +97,10 @@ impl Storage for EncryptedStorage {
         self.inner.check_uploads(is_suspect).await
     }
 
+    async fn copy_id(&self) -> VfsResult<Option<u64>> {
+        self.inner.copy_id().await
+    }
+
     async fn missing_right(&self, path: &str) -> VfsResult<Option<String>> {
         self.inner.missing_right(path).await
     }

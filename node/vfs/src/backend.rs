@@ -155,6 +155,11 @@ pub trait Storage: Send + Sync + 'static {
     async fn read_marker(&self) -> VfsResult<Option<Marker>>;
     /// Durably creates the marker file that identifies the storage. Fails with [`VfsError::Exists`] if it exists.
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()>;
+    /// Returns a number that is the same on all nodes, and differs on a copy of the storage. Returns `None` if this kind
+    /// of storage cannot tell. Call it after [`Self::read_marker`] has found the marker.
+    async fn copy_id(&self) -> VfsResult<Option<u64>> {
+        Ok(None)
+    }
     /// Returns whether this kind of storage may be a mounted file system, unlike an object store. If so, a missing
     /// marker file may mean that a share is not mounted.
     fn is_mounted(&self) -> bool {

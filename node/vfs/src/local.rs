@@ -298,6 +298,10 @@ impl Storage for LocalStorage {
         .await
     }
 
+    async fn copy_id(&self) -> VfsResult<Option<u64>> {
+        self.run(|shared| marker::copy_id(shared)).await.map(Some)
+    }
+
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()> {
         let marker = marker.clone();
         self.run(move |shared| marker::write(shared, &marker)).await

@@ -51,6 +51,7 @@ mod rules;
 mod scope;
 mod ssh_clients;
 mod status;
+mod storage_break;
 mod sweep;
 mod tenancy;
 mod tokens;
@@ -144,6 +145,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::RemoveNode(command) => remove_node::apply(scope, command),
         Command::ResealSecrets(command) => reseal_secrets::apply(scope, command),
         Command::ChangeOfRole(command) => change_of_role::apply(scope, command),
+        Command::StorageOpened { name, copy_id } => storage_break::opened(scope, name, *copy_id),
         Command::Note(command) => note::apply(scope, command),
         Command::BackupSaved => note::backup_saved(scope),
         Command::ChangeOfRoleSeen(command) => change_of_role::apply_inspected(scope, command),

@@ -138,4 +138,9 @@ pub enum Command {
     Portal(Box<PortalCommand>),
     /// Records that a node has sent a whole backup.
     BackupSaved,
+    /// A node reports which copy of a storage it has opened.
+    StorageOpened {
+        name: crate::StorageName,
+        copy_id: u64,
+    },
 }

@@ -134,3 +134,5 @@ pub const REMOVES_LIST_ENTRIES: u32 = 15;
 pub const SEPARATE_SOURCES: u32 = 15;
 /// A restored cluster removes nothing until an operator allows it, and the state has the time of the last backup.
 pub const SAFE_RESTORES: u32 = 15;
+/// The state records when a storage became another copy, and when a restore or a recovery lost the notes of uploads.
+pub const STORAGE_BREAKS: u32 = 15;

@@ -102,6 +102,7 @@ impl State {
             script_tokens: Table::default(),
             links: Table::default(),
             storages: Table::default(),
+            storage_breaks: Table::default(),
             dead_epochs: Table::default(),
             answered_numbers: Table::default(),
             restoration: Table::default(),

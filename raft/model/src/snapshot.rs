@@ -101,6 +101,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::Restoration>(),
     section::<crate::LastBackup>(),
     section::<crate::DeletedRows>(),
+    section::<crate::StorageBreak>(),
 ];
 
 /// An error in reading a snapshot.

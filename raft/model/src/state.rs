@@ -68,6 +68,7 @@ pub struct State {
     pub(crate) queue_states: Table<crate::QueueState>,
     pub(crate) automation_marks: Table<crate::AutomationMark>,
     pub(crate) pending_files: Table<crate::PendingFile>,
+    pub(crate) storage_breaks: Table<crate::StorageBreak>,
     pub(crate) leader_clock: Table<crate::LeaderClock>,
     pub(crate) restoration: Table<crate::Restoration>,
     pub(crate) last_backup: Table<crate::LastBackup>,

@@ -238,6 +238,7 @@ row!(crate::SourceColumns, 65, source_columns, Name, |row| row.source.clone());
 row!(crate::LastScan, 66, last_scans, crate::AccountId, |row| row.account);
 row!(crate::PendingFile, 67, pending_files, (crate::AutomationId, u64), |row| (row.id.clone(), row.job),
     indexed by crate::PendingFile::index, 1);
+row!(crate::StorageBreak, 78, storage_breaks, Option<crate::StorageName>, |row| row.storage.clone());
 row!(crate::LeaderClock, 68, leader_clock, (), |_row| ());
 row!(crate::Restoration, 75, restoration, (), |_row| ());
 row!(crate::LastBackup, 76, last_backup, (), |_row| ());

@@ -24,7 +24,11 @@ pub(super) async fn run(client: &Client, name: String, dry_run: bool) -> Result<
         total.files.extend(page.files);
         total.files.truncate(MAX_LISTED_FILES);
         total.problems.extend(page.problems);
-        total.warnings = page.warnings;
+        for warning in page.warnings {
+            if !total.warnings.contains(&warning) {
+                total.warnings.push(warning);
+            }
+        }
 
         page_token = page.next_page_token;
         if page_token.is_empty() {

@@ -10,6 +10,8 @@ use flotilla_model::{Event, FileStatus, FileVerb, State, User, file_of};
 const MAX_RENAMES: usize = 4;
 /// The number of folders above a file whose renames are followed.
 const MAX_FOLDERS_ABOVE: usize = 8;
+/// The number of failed uploads to a path after which nobody knows which file is there.
+const MAX_LATER_EVENTS: usize = 1_000;
 const MAX_DOUBTS: usize = 100;
 /// The number of a path's newest events among which its last change is looked for.
 const EVENTS_PER_STEP: usize = 8;
@@ -72,6 +74,24 @@ pub(crate) async fn earlier_paths(
         number = event.number;
     }
     paths
+}
+
+/// Returns whether the event's user has since put another file at its path, or taken the file away.
+pub(crate) async fn has_changed_since(history: &History, state: &Arc<State>, event: &Event) -> bool {
+    let Some(file) = event.job_file() else { return true };
+    let Some(user) = state.user(&file.username) else { return true };
+    let path = file_of(file);
+    let next = state.last_event_number() + 1;
+
+    let filter = filter_for(user, path, &CHANGES);
+    let search = Search { filter, numbers: event.number + 1..=next, newest_first: true, limit: MAX_LATER_EVENTS };
+    let later = history.collect(state, search).await.events;
+    if later.len() == MAX_LATER_EVENTS || later.iter().any(|later| is_own_change(later, user)) {
+        return true;
+    }
+
+    let above = last_change_at_or_above(history, state, user, path, next).await;
+    above.is_some_and(|above| above.number > event.number && !is_failed_upload(&above))
 }
 
 /// Like [`last_change`], but the rename of a folder above `path` counts too.

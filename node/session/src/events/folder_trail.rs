@@ -3,19 +3,25 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use flotilla_archive::History;
+use flotilla_archive::{History, Search};
 use flotilla_model::event::EventKind;
-use flotilla_model::{Event, FileStatus, FileVerb, FileVersion, Name, Outcome, State, User, file_of, version_in};
+use flotilla_model::{
+    Automation, Event, FileStatus, FileVerb, FileVersion, Name, Outcome, Root, State, User, WallTime, file_of,
+    version_in,
+};
 use flotilla_vfs::FileStat;
 
-use super::file_trail::{CTIME_SLACK_SECONDS, filter_for, is_failed_upload, newest_before};
+use super::file_trail::{CTIME_SLACK_SECONDS, filter_for, is_failed_upload};
+use crate::storages::breaks::{may_be_copy, written_ms};
 
 /// The number of newest events that are read for a folder.
 const MAX_FOLDER_EVENTS: usize = 50_000;
 
 /// What the history says of the paths in one folder of a user's view.
-#[derive(Default)]
 pub(crate) struct FolderTrail {
+    state: Arc<State>,
+    /// The time of the first event after the last range that could not be read, or 0.
+    complete_since: WallTime,
     paths: HashMap<Vec<u8>, PathTrail>,
     /// The versions that each automation has delivered, by inode. Each has the second of its outcome.
     delivered: HashMap<(Name, u64), (FileVersion, i64)>,
@@ -25,20 +31,57 @@ pub(crate) struct FolderTrail {
 
 #[derive(Default)]
 struct PathTrail {
-    /// The number of the last successful upload or rename, and what it has left.
-    arrival: Option<(u64, Option<FileVersion>, Option<u64>)>,
+    arrival: Option<Arrival>,
     has_failed_since: bool,
     /// The automations that have delivered the file, under this name or an earlier one.
     delivered_by: Vec<Name>,
+}
+
+/// The last successful upload or rename to a path, and what it has left.
+struct Arrival {
+    number: u64,
+    wall: WallTime,
+    root: Root,
+    version: Option<FileVersion>,
+    size: Option<u64>,
+}
+
+/// Whether a stored file is the one that has last arrived at its path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Likeness {
+    Same,
+    /// It may be a copy, but its time is later than the arrival.
+    Unknown,
+    Other,
+}
+
+/// What the history says of a file's delivery by one automation.
+#[derive(Clone, Copy)]
+pub(crate) enum PastDelivery {
+    Done,
+    NotDone,
+    Unknown,
 }
 
 impl FolderTrail {
     pub async fn read(history: &History, state: &Arc<State>, user: &User, folder: &[u8]) -> FolderTrail {
         let kinds = ["upload", "rename", "file_found", "automation_fired", "automation_notified"];
         let filter = filter_for(user, folder, &kinds);
-        let events = newest_before(history, state, filter, state.last_event_number() + 1, MAX_FOLDER_EVENTS).await;
+        let numbers = 1..=state.last_event_number();
+        let page =
+            history.collect(state, Search { filter, numbers, newest_first: true, limit: MAX_FOLDER_EVENTS }).await;
+        let events = page.events;
 
-        let mut trail = FolderTrail::default();
+        let oldest_read = events.get(MAX_FOLDER_EVENTS - 1).map(|event| event.wall);
+        let gap_ends = page.missing.iter().map(|gap| WallTime(gap.until_time));
+        let mut trail = FolderTrail {
+            state: Arc::clone(state),
+            complete_since: gap_ends.chain(oldest_read).max().unwrap_or(WallTime(0)),
+            paths: HashMap::new(),
+            delivered: HashMap::new(),
+            times: HashMap::new(),
+        };
+
         for event in events.iter().rev().filter(|event| event.index >= user.incarnation) {
             trail.add(event);
         }
@@ -53,7 +96,9 @@ impl FolderTrail {
                 self.delivered.insert((name.clone(), version.inode), (version, second));
 
                 let known = self.paths.get_mut(&report.path);
-                if let Some(known) = known.filter(|known| known.arrival.is_some_and(|(job, ..)| job == report.job)) {
+                if let Some(known) =
+                    known.filter(|known| known.arrival.as_ref().is_some_and(|it| it.number == report.job))
+                {
                     known.delivered_by.push(name.clone());
                 }
             }
@@ -71,15 +116,21 @@ impl FolderTrail {
         if file.status == FileStatus::Ok {
             let uploaded = (file.verb == FileVerb::Upload).then_some(file.size);
             let size = version.map(|version| version.size).or(uploaded);
-            *known = PathTrail { arrival: Some((event.number, version, size)), has_failed_since: false, delivered_by };
+            let root = file.locate(file_of(file)).0.clone();
+            let arrival = Arrival { number: event.number, wall: event.wall, root, version, size };
+            *known = PathTrail { arrival: Some(arrival), has_failed_since: false, delivered_by };
         } else if is_failed_upload(event) || matches!(event.fact, EventKind::FileFound { .. }) {
             known.has_failed_since = true;
         }
     }
 
+    fn arrival(&self, path: &[u8]) -> Option<&Arrival> {
+        self.paths.get(path)?.arrival.as_ref()
+    }
+
     /// Returns the number of the event that has last brought a file to the path.
     pub fn arrival_at(&self, path: &[u8]) -> Option<u64> {
-        self.paths.get(path)?.arrival.map(|(number, ..)| number)
+        self.arrival(path).map(|arrival| arrival.number)
     }
 
     /// Returns the wall time of a file event in ms, unless the trail does not reach back to it.
@@ -87,27 +138,59 @@ impl FolderTrail {
         self.times.get(&number).copied()
     }
 
-    /// Returns whether an event has recorded this very file at the path.
-    pub fn has_recorded(&self, path: &[u8], file: &FileStat) -> bool {
-        let Some((_, version, size)) = self.paths.get(path).and_then(|known| known.arrival) else { return false };
-        let has_other_inode = version.is_some_and(|version| version.inode != file.inode.inode);
-        !has_other_inode && size.is_none_or(|size| size == file.size)
+    /// Returns whether an event has recorded this very file at the path. `root` is the folder that holds it now.
+    pub fn has_recorded(&self, path: &[u8], root: &Root, file: &FileStat) -> bool {
+        self.likeness(path, root, file) == Likeness::Same
+    }
+
+    fn likeness(&self, path: &[u8], root: &Root, file: &FileStat) -> Likeness {
+        let Some(arrival) = self.arrival(path) else { return Likeness::Other };
+        if arrival.size.is_some_and(|size| size != file.size) {
+            return Likeness::Other;
+        }
+        if arrival.version.is_none_or(|version| version.inode == file.inode.inode) {
+            return Likeness::Same;
+        }
+
+        // Protocol rule 8.13.
+        let has_moved = arrival.root != *root;
+        if !has_moved && !may_be_copy(&self.state, root, arrival.number, file) {
+            return Likeness::Other;
+        }
+
+        let latest_ms = arrival.wall.0.cast_signed() + CTIME_SLACK_SECONDS * 1_000;
+        if written_ms(file) <= latest_ms { Likeness::Same } else { Likeness::Unknown }
     }
 
     /// Returns whether the file is what a failed upload has written in place.
     pub fn is_unfinished(&self, path: &[u8], file: &FileStat) -> bool {
         let Some(known) = self.paths.get(path).filter(|known| known.has_failed_since) else { return false };
-        known.arrival.is_none_or(|(.., size)| size.is_some_and(|size| size != file.size))
+        known.arrival.as_ref().is_none_or(|arrival| arrival.size.is_some_and(|size| size != file.size))
     }
 
     /// Returns whether the automation has copied this very file, or has called its receiver for it.
-    pub fn was_delivered(&self, automation: &Name, path: &[u8], file: &FileStat) -> bool {
-        // A rename in a store gives the file a new inode.
-        let known = self.paths.get(path).filter(|_| self.has_recorded(path, file));
-        if known.is_some_and(|known| known.delivered_by.contains(automation)) {
-            return true;
+    pub fn delivery(&self, automation: &Automation, path: &[u8], root: &Root, file: &FileStat) -> PastDelivery {
+        if self.has_delivered_inode(&automation.name, file) {
+            return PastDelivery::Done;
         }
 
+        // A rename in a store gives the file a new inode, as a copy of the storage does.
+        let likeness = self.likeness(path, root, file);
+        let has_delivered_path =
+            self.paths.get(path).is_some_and(|known| known.delivered_by.contains(&automation.name));
+        match likeness {
+            Likeness::Same if has_delivered_path => return PastDelivery::Done,
+            Likeness::Unknown if has_delivered_path => return PastDelivery::Unknown,
+            _ => {}
+        }
+
+        let arrival = self.arrival(path).filter(|_| likeness == Likeness::Same);
+        let came_ms = arrival.map_or(written_ms(file), |arrival| arrival.wall.0.cast_signed());
+        let earliest_ms = came_ms.max(automation.created_at.cast_signed());
+        if earliest_ms < self.complete_since.0.cast_signed() { PastDelivery::Unknown } else { PastDelivery::NotDone }
+    }
+
+    fn has_delivered_inode(&self, automation: &Name, file: &FileStat) -> bool {
         let Some((version, second)) = self.delivered.get(&(automation.clone(), file.inode.inode)) else { return false };
 
         // Without a birth time, a later file may have got the same inode.

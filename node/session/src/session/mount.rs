@@ -15,6 +15,7 @@ pub(crate) mod file_search;
 mod folder;
 mod kept;
 mod links;
+mod lost_notes;
 mod name_state;
 mod notes;
 mod open_stored;

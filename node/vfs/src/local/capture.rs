@@ -97,7 +97,7 @@ impl LocalCapture {
 
 /// Unlike an inode number, an NFS handle is never reused (RFC 8881, 4.2.2). Returns `None` if the system call is
 /// forbidden.
-fn digest_of_handle(file: &OwnedFd) -> Option<u64> {
+pub(super) fn digest_of_handle(file: &OwnedFd) -> Option<u64> {
     let (found, _mount) = name_to_handle_at::name_to_handle_at(file, "".as_ref(), nix::libc::AT_EMPTY_PATH).ok()?;
     Sha256::digest(found.handle).first_chunk().copied().map(u64::from_le_bytes)
 }

@@ -11,9 +11,10 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::{GuardRef, Marker, NoGuard, VfsError, VfsResult};
 
+use super::capture::digest_of_handle;
 use super::file::{read_all, write_new};
 use super::internal_dir::{INTERNAL_DIR, enter, enter_or_make};
-use super::system::{Identity, guarded, identity, stat_of, statx_mask, vfs_error};
+use super::system::{Identity, guarded, identity, inode_name, stat_of, statx_mask, vfs_error};
 use super::{Shared, open_storage_folder, refused};
 
 pub(super) const MARKER: &str = "marker";
@@ -52,6 +53,20 @@ pub(super) fn read(shared: &Arc<Shared>) -> VfsResult<Option<Marker>> {
     };
     shared.cache_internal_dir(Some(Arc::new(internal_dir)));
     parse(&text).map(Some).ok_or_else(|| refused(&shared.path, "its marker is damaged"))
+}
+
+/// Identifies this copy of the storage by the folder that holds the marker.
+pub(super) fn copy_id(shared: &Shared) -> VfsResult<u64> {
+    let guard = NoGuard::shared();
+    let folder = shared.internal_dir(&guard)?;
+    let name = inode_name(&stat_of(&guard, &folder)?);
+
+    // Two new file systems may give the folder the same number.
+    let stamp = match name.birth_ns {
+        0 => digest_of_handle(&folder).unwrap_or(0),
+        birth_ns => birth_ns.cast_unsigned(),
+    };
+    Ok(name.inode.rotate_left(32) ^ stamp)
 }
 
 fn require_same_folder(shared: &Shared, guard: &GuardRef) -> VfsResult<()> {

@@ -178,7 +178,6 @@ impl OpenRoot {
         guard: &GuardRef,
     ) -> VfsResult<Arc<StagedFile>> {
         self.shared.probed_features()?;
-        self.shared.probed_features()?;
         let (target, staging) = (self.target(path, guard)?, self.staging(epoch, guard)?);
         let parts = LocalParts { shared: self.shared.clone(), account: self.account };
         let file = match parts.open_now(validate_name(name)?, guard) {

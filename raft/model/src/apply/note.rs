@@ -17,6 +17,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &Note) -> Reply {
 
     if let Some(from) = lost_since(scope, command).filter(|_| scope.state.feature_level() >= LOST_PERIODS) {
         scope.put(LostPeriod::after(scope.state, from, scope.wall));
+        super::storage_break::lost(scope);
     }
     scope.event(EventKind::Noted(command.clone()));
     Ok(CommandOutput::Revision(scope.index))

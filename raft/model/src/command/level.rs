@@ -46,6 +46,7 @@ impl Command {
             Command::Note(super::Note::RemovalsAllowed) | Command::BackupSaved => {
                 Some((crate::level::SAFE_RESTORES, "a record of a backup or a restore"))
             }
+            Command::StorageOpened { .. } => Some((crate::level::STORAGE_BREAKS, "the copy of a storage")),
             Command::Ban(_) => Some((crate::level::ACCOUNTS, "a block or safe list")),
             Command::RemoveUpload(_) => Some((FULL_HISTORY, "removing a kept upload")),
             Command::Directory(super::DirectoryCommand::Identified(_) | super::DirectoryCommand::Link(_)) => {

@@ -80,6 +80,7 @@ impl State {
             meta: _,
             last_scans: _,
             leader_clock: _,
+            storage_breaks: _,
             restoration: _,
             last_backup: _,
             answered_requests: _,

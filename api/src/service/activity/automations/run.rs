@@ -55,6 +55,7 @@ impl Service {
         let end = Instant::now() + request_context::cap_timeout(PAGE_TIME);
         let mut run = v1::AutomationRun::default();
         let mut left_out = BTreeMap::<Standing, u64>::new();
+        let mut doubts = Doubts::default();
         let mut users = users_after(&state, &row.spec, &request.page_token).into_iter().peekable();
 
         while let Some(user) = users.next() {
@@ -62,6 +63,7 @@ impl Service {
                 run.problems.push(format!("the files of {} were not searched: {why}", user.username));
                 ExistingFiles::default()
             });
+            doubts.add(&found, &user);
             let steps = select(found, &user, &mut run, &mut left_out);
             if !request.dry_run {
                 self.queue_files(caller, &row, steps).await?;
@@ -76,6 +78,7 @@ impl Service {
         run.delivered_before = left_out.get(&Standing::Delivered).copied().unwrap_or(0);
         run.unfinished = [Standing::Unfinished, Standing::InDoubt].iter().filter_map(|it| left_out.get(it)).sum();
         run.shared = left_out.get(&Standing::Shared).copied().unwrap_or(0);
+        doubts.warn();
         run.warnings = request_context::warnings();
         Ok((self.local_state().applied_index(), run))
     }
@@ -127,6 +130,57 @@ impl Service {
             self.change_on(caller, None, command).await?;
         }
         Ok(())
+    }
+}
+
+/// The files of which nobody knows whether they were delivered, each with its user.
+#[derive(Default)]
+struct Doubts {
+    left_out: NamedFiles,
+    queued: NamedFiles,
+}
+
+impl Doubts {
+    fn add(&mut self, found: &ExistingFiles, user: &User) {
+        for file in &found.files {
+            match file.standing {
+                Standing::Unknown => self.left_out.add(user, &file.report.event.path),
+                Standing::Undelivered | Standing::GivenUp if file.may_repeat => {
+                    self.queued.add(user, &file.report.event.path);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn warn(&self) {
+        self.left_out.warn("the history cannot show whether these files were delivered, so they are left out");
+        self.queued.warn("these files may have been delivered before a restore or a copy of the storage");
+    }
+}
+
+/// Counts files, and names the first few.
+#[derive(Default)]
+struct NamedFiles {
+    count: usize,
+    names: Vec<String>,
+}
+
+impl NamedFiles {
+    fn add(&mut self, user: &User, path: &[u8]) {
+        self.count += 1;
+        if self.names.len() < MAX_PROBLEMS {
+            self.names.push(format!("{} of {}", text::path(path), user.username));
+        }
+    }
+
+    fn warn(&self, fact: &str) {
+        let names = self.names.join(", ");
+        match self.count - self.names.len() {
+            _ if self.count == 0 => {}
+            0 => request_context::warn(format!("{fact}: {names}")),
+            more => request_context::warn(format!("{fact}: {names}, and {more} more")),
+        }
     }
 }
 

@@ -15,12 +15,13 @@ use flotilla_vfs::{FileStat, VfsResult, split_side_name};
 
 use super::user_folder::UserFolder;
 use crate::events::file_trail::periods_in_doubt;
-use crate::events::folder_trail::FolderTrail;
+use crate::events::folder_trail::{FolderTrail, PastDelivery};
 use crate::rules::patterns::path_below;
 use crate::rules::wall_time;
 use crate::session::announcements::can_list;
 use crate::session::mount::file_search::{find_files, version_of};
 use crate::session::mount::pending_files_at;
+use crate::storages::breaks::is_older;
 use crate::{Core, VPath};
 
 /// The most users near a folder that are looked at. With more, all of its files count as shared.
@@ -32,6 +33,8 @@ pub struct ExistingFile {
     pub standing: Standing,
     /// Whether an event has recorded this very file.
     pub is_recorded: bool,
+    /// Whether a restore or a copy of the storage may hide a delivery of it.
+    pub may_repeat: bool,
     /// Its place among the waiting jobs of its folder, unless it goes last.
     pub rank: Option<u64>,
 }
@@ -43,6 +46,8 @@ pub enum Standing {
     /// Its copy or move was given up.
     GivenUp,
     Delivered,
+    /// The history cannot show whether it was delivered.
+    Unknown,
     /// Its last upload has failed and has left it as it is, or that upload still runs.
     Unfinished,
     /// A node has died while the user may have been writing it in place.
@@ -131,7 +136,7 @@ impl Core {
                 }
 
                 let shown = folder.client_path(path);
-                let is_recorded = trail.has_recorded(&shown, file);
+                let is_recorded = trail.has_recorded(&shown, &folder.location, file);
 
                 // A tenant, and a mail to the user, must not learn the names in a drop box.
                 let needs_listing = spec.owner.is_some() && folder.mount.is_some() || spec.mails_user();
@@ -149,11 +154,16 @@ impl Core {
                     Standing::Unfinished
                 } else if !is_recorded && doubts.iter().any(|seconds| seconds.contains(&file.ctime.0)) {
                     Standing::InDoubt
-                } else if spec.move_to.is_none() && trail.was_delivered(&automation.name, &shown, file) {
-                    Standing::Delivered
-                } else {
+                } else if spec.move_to.is_some() {
                     Standing::Undelivered
+                } else {
+                    match trail.delivery(automation, &shown, &folder.location, file) {
+                        PastDelivery::Done => Standing::Delivered,
+                        PastDelivery::NotDone => Standing::Undelivered,
+                        PastDelivery::Unknown => Standing::Unknown,
+                    }
                 };
+                let may_repeat = may_hide_delivery(&state, automation, &folder.location, file);
 
                 // A file without an event has come after the backup of a restored cluster, or from another program.
                 let arrival = if is_recorded { trail.arrival_at(&shown) } else { None };
@@ -161,7 +171,7 @@ impl Core {
                 let order = (rank.unwrap_or(u64::MAX), file.ctime, shown.clone());
 
                 let report = self.report_of(user, folder, shown, file);
-                ranked.push((order, ExistingFile { report, standing, is_recorded, rank }));
+                ranked.push((order, ExistingFile { report, standing, is_recorded, may_repeat, rank }));
             }
         }
 
@@ -219,6 +229,13 @@ impl Core {
         };
         FileReport { event, details: vec![Detail::Version(version_of(file, false))], owes_action: false }
     }
+}
+
+/// Returns whether the automation may have delivered a file before the last break of its storage. A move would have
+/// taken the file away.
+fn may_hide_delivery(state: &State, automation: &Automation, root: &Root, file: &FileStat) -> bool {
+    let Some(last) = state.last_break(&root.storage) else { return false };
+    automation.spec.move_to.is_none() && automation.created_at < last.wall.0 && is_older(file, last.wall)
 }
 
 /// Returns the Unix time of the last change of a user or one of its groups.

@@ -23,6 +23,7 @@ use super::run::{Run, about};
 use super::user_folder::UserFolder;
 use crate::events::notices::reason_in;
 use crate::jobs::slotless::Slotless;
+use crate::storages::breaks::may_be_copy;
 use crate::{Session, VPath};
 
 /// How long a session stays open after its last job began.
@@ -219,7 +220,7 @@ async fn resolve_doubt(run: &Run, automation: &Automation, user: Option<&User>) 
     let lacks_job = |file: &&ExistingFile| match file.standing {
         Standing::Undelivered | Standing::Shared => !file.is_recorded || automation.spec.move_to.is_some(),
         Standing::SetAside | Standing::InDoubt => true,
-        Standing::GivenUp | Standing::Delivered | Standing::Unfinished => false,
+        Standing::GivenUp | Standing::Delivered | Standing::Unknown | Standing::Unfinished => false,
     };
     let left = Vec::from_iter(found.files.iter().filter(lacks_job));
     let Some(newest) = left.last() else { return unresolved.filter(|_| found.is_cut_short) };
@@ -258,7 +259,9 @@ pub(super) async fn still_stands(run: &Run, job: u64) -> bool {
     match timeout(SEARCH_TIMEOUT, look).await {
         Ok(Ok(found)) => {
             let is_other_file = file.version.birth_ns != 0 && found.inode.birth_ns != file.version.birth_ns;
-            found.size == file.version.size && !is_other_file
+            let root = event.job_file().map(|arrival| arrival.locate(path).0);
+            let is_copy = root.is_some_and(|root| may_be_copy(&state, root, job, &found));
+            found.size == file.version.size && (!is_other_file || is_copy)
         }
         Ok(Err(VfsError::NotFound | VfsError::NotDirectory)) => false,
         Ok(Err(_)) | Err(_) => true,

@@ -27,6 +27,10 @@ fn part_stat(length: u64, like: FileStat) -> ShownStat {
         .into()
 }
 
+fn without_size(stored: FileStat, why: Replacement) -> ShownStat {
+    ShownStat { stat: FileStat { size: 0, ..stored }, size_withheld: Some(why) }
+}
+
 impl Mount {
     /// Returns the number of bytes from which the upload `noted` can be resumed. Returns `None` if the upload still
     /// runs or has failed.
@@ -75,7 +79,6 @@ impl Mount {
             return (stored.into(), of_stored);
         }
         let of_part = |length| Some(ShownSize::of_draft(noted, length));
-        let without_size = |stored, why| ShownStat { stat: FileStat { size: 0, ..stored }, size_withheld: Some(why) };
         let is_running = !noted.has_failed() && self.kept_length(noted).is_none();
         match (view, self.kept_length_over(noted, Some(&stored))) {
             (StatView::NoSize | StatView::Stored | StatView::Listing | StatView::PartsListing, _) => {
@@ -124,6 +127,9 @@ impl Mount {
             (_, Ok(other)) if other.kind != FileKind::File => return Ok(other.into()),
             (Some(noted), Ok(stored)) => Some(self.show_replaced(path, &noted, stored, view)),
             (Some(noted), Err(FileError::NotFound)) => self.show_at_free_name(work, path, &noted).await?,
+            (None, Ok(stored)) if view == StatView::FtpSize && self.is_copy_of_replaced(path, &stored) => {
+                Some((without_size(stored, Replacement::Ended), None))
+            }
             (None, Ok(stored)) => Some((stored.into(), None)),
             (None, Err(FileError::NotFound)) => None,
             (_, Err(failure)) => return Err(failure),

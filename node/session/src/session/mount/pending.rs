@@ -8,6 +8,8 @@ use flotilla_vfs::{FileStat, InodeName, split_side_name};
 use futures::future::join_all;
 
 use super::Mount;
+use crate::events::file_trail::has_changed_since;
+use crate::storages::breaks::may_be_copy;
 use crate::{FileError, VPath};
 
 /// Returns the files that have or had the name at `path`. A side name stands for the name that its file had.
@@ -19,6 +21,10 @@ pub(crate) fn pending_files_at(state: &State, root: &Root, path: &VPath) -> Vec<
     let name = split_side_name(path.name()).map_or(path.name(), |(_, former)| former);
     let place = FilePlace::new(root, path.parent().join(name).as_bytes());
     state.pending_files_near(place).cloned().collect()
+}
+
+fn has_inode(file: &PendingFile, stored: &FileStat) -> bool {
+    stored.inode == InodeName { inode: file.version.inode, birth_ns: file.version.birth_ns }
 }
 
 impl Mount {
@@ -42,11 +48,24 @@ impl Mount {
         let state = self.session.state();
         let mut files = self.pending_files(path);
         files.retain(|file| {
-            let inode = InodeName { inode: file.version.inode, birth_ns: file.version.birth_ns };
-            let is_stored = inode == stored.inode && (file.version.size == stored.size || file.loss == Loss::Edit);
+            let is_same_file = has_inode(file, stored) || may_be_copy(&state, &self.location, file.job, stored);
+            let is_stored = is_same_file && (file.version.size == stored.size || file.loss == Loss::Edit);
             is_stored && file.is_at_name() && state.is_to_be_delivered(file) && !state.is_placeholder(file)
         });
         files
+    }
+
+    /// Returns whether one of the [`Self::jobs_that_need`] a file is really for that file. On a copy of the storage only
+    /// the history can tell.
+    pub(crate) async fn is_job_for(&self, file: &PendingFile, stored: &FileStat) -> bool {
+        if has_inode(file, stored) {
+            return true;
+        }
+
+        let state = self.session.state();
+        let history = self.session.services.history();
+        let Some(event) = history.get(&state, file.job).await else { return false };
+        !has_changed_since(&history, &state, &event).await
     }
 
     /// Makes the jobs of the file at `path` wait until [`Self::end_rewrite`].

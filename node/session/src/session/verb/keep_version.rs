@@ -43,7 +43,9 @@ impl Mount {
             let mut jobs = self.jobs_that_need(path, &stored);
             jobs.retain(|file| file.kept_as.is_none() || file.loss != loss);
             for same_event in jobs.chunk_by(|one, other| one.job == other.job) {
-                self.keep(work, path, &stored, same_event, loss).await?;
+                if self.is_job_for(&same_event[0], &stored).await {
+                    self.keep(work, path, &stored, same_event, loss).await?;
+                }
             }
             Ok(())
         }

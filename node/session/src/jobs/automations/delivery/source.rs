@@ -1,11 +1,13 @@
 //! Finds the version of a file that a job is for, and removes it.
 
-use flotilla_model::{FileVersion, Loss, Outcome, file_of, version_in};
+use flotilla_model::{FileVersion, Loss, Outcome, WallTime, file_of, version_in};
 use flotilla_vfs::{InodeName, VfsError, Writers};
 use sha2::{Digest, Sha256};
 
 use super::{Delivery, Stop, look_up};
+use crate::events::file_trail::has_changed_since;
 use crate::session::mount::{Change, Claim, Mount, side_path};
+use crate::storages::breaks::is_older;
 use crate::{FileError, FileKind, FileStat, VPath};
 
 pub(super) struct Source {
@@ -17,8 +19,9 @@ pub(super) struct Source {
     /// The path at which a session keeps the version, if a client replaces it.
     kept_path: Option<VPath>,
     kept_inode: Option<InodeName>,
-    /// Whether the home or the folder has moved since the arrival, which gives each file a new inode.
-    has_moved: bool,
+    /// Set if the version may have a new inode, because its home has moved or its storage has had a break. Only a file
+    /// from before this time can be its copy.
+    copied_before: Option<WallTime>,
     /// Whether the file at the name has other bytes, although it may have the version's inode and size.
     is_changed: bool,
     /// Whether the version was kept for an upload that has not taken its name.
@@ -55,9 +58,39 @@ impl Source {
         let kept_as = job.file.as_ref().and_then(|file| file.kept_as);
         let kept_inode = kept_as.map(|(inode, birth_ns)| InodeName { inode, birth_ns });
         let loss = job.file.as_ref().map_or(Loss::None, |file| file.loss);
-        let is_changed = matches!(loss, Loss::Edit | Loss::Content) || has_moved && loss == Loss::Name;
+        let is_changed = matches!(loss, Loss::Edit | Loss::Content);
         let has_unused_copy = kept_as.is_some() && loss == Loss::None;
-        Ok(Source { mount, path, version, mark, kept_path, kept_inode, has_moved, is_changed, has_unused_copy })
+
+        let mut source = Source {
+            mount,
+            path,
+            version,
+            mark,
+            kept_path,
+            kept_inode,
+            copied_before: None,
+            is_changed,
+            has_unused_copy,
+        };
+        source.allow_copy(job, has_moved, loss).await;
+        Ok(source)
+    }
+
+    /// Lets the name and the size stand for the inode, if the version may have been copied (protocol rule 8.13).
+    async fn allow_copy(&mut self, job: &Delivery<'_>, has_moved: bool, loss: Loss) {
+        let state = job.run.state();
+        let last_break = state.last_break(&self.mount.location().storage);
+        let break_time = last_break.filter(|last| job.event.number < last.next_event).map(|last| last.wall);
+        let copied_before = if has_moved { Some(WallTime(i64::MAX.cast_unsigned())) } else { break_time };
+
+        // A break need not have changed any inode.
+        if copied_before.is_none() || (!has_moved && self.look().await.is_ok()) {
+            return;
+        }
+
+        let history = job.run.core.services.history();
+        self.copied_before = copied_before;
+        self.is_changed |= loss == Loss::Name || has_changed_since(&history, &state, job.event).await;
     }
 
     /// Returns whether an inode is the version's, or that of its kept copy.
@@ -67,7 +100,7 @@ impl Source {
     }
 
     fn is_version(&self, file: &FileStat) -> bool {
-        let is_same_file = self.has_moved || self.has_inode(file.inode);
+        let is_same_file = self.has_inode(file.inode) || self.copied_before.is_some_and(|time| is_older(file, time));
         is_same_file && file.kind == FileKind::File && file.size == self.version.size
     }
 

@@ -231,7 +231,7 @@ impl Mount {
         self.note(file, NoteStep::Synced { length, keep_ms: self.note_lifetime_ms(), is_over }).await
     }
 
-    pub(super) fn note_lifetime_ms(&self) -> u64 {
+    pub(crate) fn note_lifetime_ms(&self) -> u64 {
         let keep = self.config().keep;
         let keeps_by_default = !keep.is_zero() && self.config().upload_mode == UploadMode::Resumable;
         let lifetime = if keeps_by_default || self.keeps_parts() { keep } else { NOTE_LIFETIME };
