@@ -197,7 +197,7 @@ test-jobs: test-needs test-programs ## partners' jobs with real programs and fau
 
 # The upgrade begins with this commit, which is release 0.3.0. RELEASED_BIN names a program that is already built.
 RELEASED = e67a54c6
-test-procedures: test-needs test-programs ## the manual's steps for growing, replacing a node, a restore and an upgrade, under systemd (root on Debian; 6 minutes)
+test-procedures: test-needs test-programs ## the manual's steps for growing, replacing a node, a restore and an upgrade, under systemd (root on Debian; 4 minutes)
 	set -e; released=$${RELEASED_BIN:-$$(jepsen/scripts/build-release.sh $(RELEASED) $(TARGET))}; \
 	  RELEASED_BIN=$$(realpath -e "$$released") jepsen/pytest.sh procedures $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 

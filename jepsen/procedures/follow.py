@@ -187,8 +187,8 @@ def restore(site, work, backup):
         shutil.copy(site.folder / name, first.file("/root"))
     first.run(unpack.code("backup restore").replace("FILE", backup).replace(" K ", " backup.key ").replace("OLD/", ""))
 
-    unmark.says("from each storage")
-    first.run(f"rm /srv/flotilla/{unmark.code('/marker')}")
+    unmark.says("from each storage", "as the user `flotilla`")
+    first.run(f"{SQUASHED} runuser -u flotilla -- rm /srv/flotilla/{unmark.code('/marker')}")
 
     start.says("Start the node.")
     first.run("systemctl enable --now flotilla")
@@ -207,6 +207,10 @@ def release_automation(machine, name):
     for verb in ["run", "update", "show"]:
         machine.run(after.code(f"automation {verb} orders").replace("orders", name))
     assert_followed(after)
+
+    after.says("resend or dismiss what is left")
+    resend = section("docs/automations.md", "When something does not happen").code("automation resend")
+    machine.run(resend.replace("orders", name))
 
 
 def upgrade(site, work):

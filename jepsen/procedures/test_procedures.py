@@ -69,7 +69,7 @@ def test_an_upgrade_from_the_last_release_does_no_harm(site, released):
     follow.install_cluster(site, version=1)
     old_level = first.ask("cluster status")["feature_level"]
 
-    work = begin_on_cluster(site, after_seconds=90)
+    work = begin_on_cluster(site, after_seconds=45)
     work.change_retention()
     work.start_replacements()
     work.queue_jobs()

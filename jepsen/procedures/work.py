@@ -158,7 +158,7 @@ class Work:
             raise TimeoutError("the jobs were due before the procedure met them")
 
     def await_jobs(self):
-        soon(lambda: self.waiting_jobs() == 0, 180)
+        soon(lambda: self.waiting_jobs() == 0)
         return self.delivered()
 
     def run_automations(self):
