@@ -312,7 +312,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let asked = server.membership().transfer_leadership(v1::TransferLeadershipRequest { node: 0 }).await;
             asked.map(log_index)
         }
-        AllowRemovals => server.status().allow_removals(v1::AllowRemovalsRequest {}).await.map(log_index),
+        AllowRemovals => server.status().allow_removals(v1::AllowRemovalsRequest {}).await.map(|_| json!({})),
         RestoreMarker => {
             let request = v1::RestoreMarkerRequest { storage: "files".into(), force: false };
             server.status().restore_marker(request).await.map(log_index)

@@ -174,6 +174,7 @@ subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", host_key], 
 assert imported["public_key"].split()[1] in host_key.with_suffix(".pub").read_text()
 expect(200, "POST", "/cluster/join-tokens", body={"life_seconds": 60})
 assert expect(200, "POST", "/cluster/leader", body={"node": 1}) == {"leader": 1}
+expect(200, "POST", "/cluster/allow-removals")
 # The only node must stay and has lost no marker, so these routes are checked by their refusals.
 for status, method, path, template in [
     (404, "POST", "/cluster/nodes/9/drain", "/cluster/nodes/{id}/drain"),
