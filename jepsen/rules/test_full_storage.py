@@ -191,6 +191,19 @@ def test_retention_spares_a_file_that_it_cannot_rename_and_finishes_one_that_is_
     assert not (user.home / "one/old").exists()
 
 
+def test_an_upload_gets_the_quota_of_a_file_that_was_just_removed(small):
+    user = user_with(small, ["old"])
+    small.cli("user", "update", user.name, "--quota-size", "6000")
+    sftp = user.client()
+    small.fill()
+    sftp.remove("old")
+    small.make_room()
+
+    sftp.write("new", bytes(4000))
+
+    user.assert_holds({"new": 4000})
+
+
 def test_a_removal_under_a_loan_frees_the_quota_only_once(small):
     user = user_with(small, ["lent"])
     small.cli("user", "update", user.name, "--quota-size", "6000")

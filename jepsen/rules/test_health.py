@@ -128,6 +128,37 @@ def test_a_read_only_storage_shows_and_serves_downloads_although_a_fence_is_due(
     users[0].client()._request(200, "hardlink@openssh.com", "kept", "link")
 
 
+@pytest.mark.long
+def test_a_job_waits_for_a_read_only_storage(small):
+    user = User(small, small.files)
+    small.cli(
+        "automation", "add", "mover", "--on", "arrival", "--user", user.name, "--move-to", "/done", "--after", "1h"
+    )
+    user.client().write("a", b"order")
+    user.leave()
+    small.restart_after(f"mount -o remount,ro {small.disk}")
+
+    small.cli("automation", "update", "mover", "--after", "0s")
+    soon(lambda: "ead-only" in small.get("automations/mover")["status"]["problem"], 30)
+
+    small.mend()
+    soon(lambda: user.files() == {"done/a": 5}, 60)
+
+
+@pytest.mark.long
+def test_a_node_that_alone_cannot_write_is_not_ready(tmp_path):
+    for cluster in TimedCluster(tmp_path).serve():
+        folder = cluster.files.folder
+        script = f'mount --bind -o ro {folder} {folder} && exec "$@"'
+
+        def is_avoided(nodes=cluster):
+            return "mounted read-only" in requests.get(nodes.admins[0] + "/readyz").text
+
+        cluster.restart(0, "unshare", "--mount", "sh", "-c", script, "sh", until=lambda: soon(is_avoided, 60))
+
+        assert [requests.get(admin + "/readyz").status_code for admin in cluster.admins] == [503, 200, 200]
+
+
 def test_a_node_starts_without_inodes_and_files_can_be_fetched_and_removed(small):
     user = User(small, small.files, filters={"retention": [{"path": "/old", "retention": 1}]})
     user.client().mkdir("old")

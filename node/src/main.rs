@@ -22,6 +22,7 @@ mod manual;
 mod notifier;
 mod notify;
 mod owner;
+mod peer_storages;
 mod pem_files;
 mod probe;
 mod readiness;

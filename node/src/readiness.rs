@@ -1,11 +1,12 @@
 //! The readiness check for `/readyz`, which decides whether a balancer may send logins to this node.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use flotilla_api::Readiness;
 use flotilla_cluster::Cluster;
 use flotilla_cluster::lease::TTL_MS;
+use flotilla_model::StorageName;
 use flotilla_session::Core;
 
 /// The minimum time left on the node's lease, its right to serve sessions, for the node to report ready. Less time
@@ -22,6 +23,8 @@ pub struct NodeReadiness {
     pub draining: Arc<AtomicBool>,
     /// Whether the SFTP listener accepts connections.
     pub serving: Arc<AtomicBool>,
+    /// The storages that take uploads from a peer, but none from this node.
+    pub better_elsewhere: Mutex<Vec<StorageName>>,
 }
 
 impl NodeReadiness {
@@ -33,8 +36,6 @@ impl NodeReadiness {
         }
         let status = self.cluster.status();
         let has_lease = self.cluster.lease().is_some_and(|lease| lease.remaining_ns() / 1_000_000 >= MIN_LEASE_MS);
-        let refused = self.core.storages().into_iter().filter_map(|storage| Some((storage.name, storage.refused?)));
-        let storages = refused.map(|(name, why)| format!("storage {name}: {why}"));
         let lines: Vec<String> = if self.draining.load(Ordering::Acquire) {
             vec!["draining".to_owned()]
         } else if !status.trouble.is_empty() {
@@ -45,9 +46,22 @@ impl NodeReadiness {
         } else if status.leader.is_none() || !has_lease {
             vec!["waiting for a quorum of the cluster's nodes".to_owned()]
         } else {
-            storages.collect()
+            self.storage_reasons()
         };
         Some(if lines.is_empty() { "catching up with the cluster".to_owned() } else { lines.join("; ") })
+    }
+
+    fn storage_reasons(&self) -> Vec<String> {
+        let better_elsewhere = self.better_elsewhere.lock().unwrap_or_else(PoisonError::into_inner).clone();
+
+        let mut reasons = Vec::new();
+        for storage in self.core.storages() {
+            let own_problem = storage.upload_problem.filter(|_| better_elsewhere.contains(&storage.name));
+            if let Some(problem) = storage.refused.or(own_problem) {
+                reasons.push(format!("storage {}: {problem}", storage.name));
+            }
+        }
+        reasons
     }
 }
 
@@ -73,11 +87,7 @@ impl Readiness for NodeReadiness {
             Some(left) if left < MIN_LEASE_MS => reasons.push(format!("lease has {left} ms left: no quorum?")),
             Some(_) => {}
         }
-        for storage in self.core.storages() {
-            if let Some(problem) = &storage.refused {
-                reasons.push(format!("storage {}: {problem}", storage.name));
-            }
-        }
+        reasons.extend(self.storage_reasons());
         reasons
     }
 }

@@ -75,7 +75,9 @@ impl NodeServices {
             cluster: Arc::clone(&cluster),
             core: Arc::clone(&core),
             draining: Arc::default(),
+            better_elsewhere: Default::default(),
         });
+        tokio::spawn(crate::peer_storages::watch(Arc::downgrade(&readiness)));
         Ok((
             NodeServices {
                 identity,

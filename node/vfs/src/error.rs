@@ -86,6 +86,16 @@ impl VfsError {
         matches!(self, VfsError::Io(_) | VfsError::NoSpace | VfsError::Stale | VfsError::StorageRefused(_))
     }
 
+    /// Returns whether the file system is read-only. That may pass, unlike a missing permission.
+    pub fn is_read_only(&self) -> bool {
+        matches!(self, VfsError::Io(error) if Errno::from_io_error(error) == Some(Errno::ROFS))
+    }
+
+    /// Returns whether a storage that takes no upload at all would give this error.
+    pub fn may_stop_uploads(&self) -> bool {
+        matches!(self, VfsError::Denied | VfsError::NoSpace) || self.is_read_only()
+    }
+
     /// Returns whether the process or machine ran out of file descriptors, which is no fault of the storage.
     pub fn lacks_descriptors(&self) -> bool {
         matches!(self, VfsError::Io(error) if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)))

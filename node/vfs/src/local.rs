@@ -181,6 +181,7 @@ impl Shared {
         let features = probe::KnownFeatures::find(&name, &path, fs_kind, &folder, options.without).map_err(
             |error| match error {
                 VfsError::Denied => refused(&path, &why_denied(&folder)),
+                error if error.is_read_only() => refused(&path, why_read_only(&folder)),
                 error => refused(&path, &format!("it cannot be probed: {error}")),
             },
         )?;
@@ -225,10 +226,6 @@ fn open_storage_folder(path: &Path) -> VfsResult<OwnedFd> {
 /// Explains to the operator why this process cannot write to the folder, for example because another node with a
 /// different uid created `.flotilla`.
 fn why_denied(folder: &OwnedFd) -> String {
-    let is_read_only = rustix::fs::fstatvfs(folder).is_ok_and(|fs| fs.f_flag.contains(StatVfsMountFlags::RDONLY));
-    if is_read_only {
-        return "it is mounted read-only here; under systemd, ReadWritePaths= of the unit must hold it".to_owned();
-    }
     let own = rustix::process::geteuid().as_raw();
     // The first node to use the storage created this folder, with access for its own uid only.
     let internal_dir =
@@ -250,6 +247,13 @@ fn why_denied(folder: &OwnedFd) -> String {
         }
         _ => format!("{closed}, although it owns it: look at its mode"),
     }
+}
+
+fn why_read_only(folder: &OwnedFd) -> &'static str {
+    if rustix::fs::fstatvfs(folder).is_ok_and(|fs| fs.f_flag.contains(StatVfsMountFlags::RDONLY)) {
+        return "it is mounted read-only here; under systemd, ReadWritePaths= of the unit must hold it";
+    }
+    "it is read-only: look at the kernel's log for a disk error, and at the file server's export"
 }
 
 /// Checks that `/proc/self/fd` exists. It is needed for the modes, times and ACLs of files that cannot be opened for

@@ -42,6 +42,12 @@ struct Request {
     last_scan: LogIndex,
 }
 
+impl Request {
+    fn follows_removal(&self) -> bool {
+        self.cause == RecountCause::UncreditedRemoval
+    }
+}
+
 impl Recount {
     fn is_cooling_down(&self) -> bool {
         self.submitted_at.is_some() || self.cooldown_until.is_some_and(|until| Instant::now() < until)
@@ -75,6 +81,10 @@ impl Recounts {
         let mut all = self.all();
         let wanted = &mut all.entry(row.id).or_default().wanted;
         let since = wanted.as_ref().map_or_else(Instant::now, |earlier| earlier.since);
+
+        // Only this cause allows a scan at once.
+        let cause =
+            if wanted.as_ref().is_some_and(Request::follows_removal) { RecountCause::UncreditedRemoval } else { cause };
         *wanted = Some(Request { cause, since, last_scan: row.scan_committed });
     }
 
@@ -94,6 +104,12 @@ impl Ledger {
         self.inner.cluster.state().account(account).inspect(|row| self.inner.recounts.request(row, cause));
     }
 
+    /// Returns whether this node has removed a file whose quota only a scan can free.
+    pub(crate) fn has_uncredited_removal(&self, account: AccountId) -> bool {
+        let all = self.inner.recounts.all();
+        all.get(&account).and_then(|recount| recount.wanted.as_ref()).is_some_and(Request::follows_removal)
+    }
+
     /// Requests a usage scan at once if a file was probably removed without its quota being freed. Returns whether a
     /// scan was requested.
     ///
@@ -104,7 +120,7 @@ impl Ledger {
         let is_due = {
             let mut all = self.inner.recounts.all();
             let recount = all.entry(account).or_default();
-            let removal = recount.wanted.take_if(|wanted| wanted.cause == RecountCause::UncreditedRemoval);
+            let removal = recount.wanted.take_if(|wanted| wanted.follows_removal());
             (removal.is_some() || (is_marked && !recount.is_cooling_down()))
                 .then(|| recount.submitted_at = Some(Instant::now()))
                 .is_some()

@@ -23,7 +23,7 @@ impl UploadHealth {
     /// Makes the next check try a write, if `error` may mean that the storage takes none. One user's error proves
     /// nothing, because it may concern only that user's folder.
     pub fn note_failure(&self, error: &VfsError) {
-        if matches!(error, VfsError::Denied | VfsError::NoSpace) {
+        if error.may_stop_uploads() {
             self.is_suspect.store(true, Ordering::Relaxed);
         }
     }

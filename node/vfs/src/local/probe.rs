@@ -82,7 +82,7 @@ impl KnownFeatures {
                 features.log(name, path);
                 Ok(KnownFeatures { assumed: features.clone(), probed: features.into(), disabled })
             }
-            Err(error @ (VfsError::Denied | VfsError::NoSpace)) => {
+            Err(error) if error.may_stop_uploads() => {
                 let assumed = assume(fs_kind, storage).ok_or(error)?.without(disabled);
                 Ok(KnownFeatures { assumed, probed: OnceLock::new(), disabled })
             }

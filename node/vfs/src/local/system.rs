@@ -57,7 +57,7 @@ pub(super) fn vfs_error(errno: Errno) -> VfsError {
         // NFS returns ESTALE for a folder that was removed while it was open.
         Errno::NOENT | Errno::STALE => VfsError::NotFound,
         Errno::EXIST => VfsError::Exists,
-        Errno::ACCESS | Errno::PERM | Errno::ROFS => VfsError::Denied,
+        Errno::ACCESS | Errno::PERM => VfsError::Denied,
         Errno::ISDIR => VfsError::IsDirectory,
         Errno::NOTDIR => VfsError::NotDirectory,
         Errno::NOTEMPTY => VfsError::NotEmpty,

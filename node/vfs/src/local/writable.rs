@@ -11,7 +11,7 @@ use crate::{NoGuard, VfsError, VfsResult};
 
 use super::file::write_new;
 use super::place::unlink_if_present;
-use super::{Shared, why_denied};
+use super::{Shared, why_denied, why_read_only};
 
 const TRIAL_BYTES: usize = 64 * 1024;
 /// Less room than this is a sign of trouble. Some file systems are full before their count reaches zero.
@@ -31,6 +31,7 @@ pub(super) fn check(shared: &Shared, is_suspect: bool) -> VfsResult<()> {
         VfsError::Denied => VfsError::StorageRefused(why_denied(&shared.folder)),
         VfsError::NoSpace if lacks_inodes(&internal_dir) => VfsError::StorageRefused("it has no free inodes".into()),
         VfsError::NoSpace => VfsError::StorageRefused("it is full".into()),
+        error if error.is_read_only() => VfsError::StorageRefused(why_read_only(&shared.folder).into()),
         other => other,
     })
 }

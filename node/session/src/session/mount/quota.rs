@@ -51,7 +51,7 @@ impl Mount {
         self.session.services.captures.wait_until_measured(self.account_id).await;
         // A `pre-delete` hook may have moved files out of the home.
         let has_hook = self.config().actions.as_ref().is_some_and(|actions| actions.on.contains("pre-delete"));
-        if has_hook
+        if (has_hook || self.session.services.ledger.has_uncredited_removal(self.account_id))
             && !charge.raise_if_free(bytes, files, &work.guard).await
             && self.session.services.ledger.recount_now(self.account_id).await
         {
