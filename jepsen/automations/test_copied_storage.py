@@ -43,6 +43,12 @@ def save(cluster):
     cluster.cli("backup", "save", cluster.folder / "backup")
 
 
+def direct_user(cluster):
+    user = FtpUser(cluster, cluster.files)
+    cluster.cli("user", "update", user.name, "--upload-mode", "direct")
+    return user
+
+
 def begin_replacement(user, name):
     client = user.client()
     client.kept_open = client.open(name, "w", 0)
@@ -119,7 +125,18 @@ def test_uploads_and_jobs_survive_a_copy_of_the_storage(cluster, tool):
     for name in ["old", "changed"]:
         served.client().write(name, b"order")
     assert done.outcomes(2) == ["order", "order"]
-    for user in [twice, later, withdrawn, served]:
+    shared = Share(cluster)
+    first, second = shared.guest(), shared.guest(shared.at("/other"))
+    taken = Orders(first, "--move-to", "1h")
+    first.client().write("shared/a", b"AAA")
+    second.client().remove("other/a")
+    second.client().write("other/a", b"BBB")
+
+    direct = direct_user(cluster)
+    halves = Orders(direct, "--move-to", "0s")
+    begin_replacement(direct, "half")
+
+    for user in [twice, later, withdrawn, served, first, second]:
         user.await_logout()
 
     copy_storages(cluster, COPIES[tool])
@@ -135,6 +152,9 @@ def test_uploads_and_jobs_survive_a_copy_of_the_storage(cluster, tool):
     later.client().write("a", b"BBB")
     assert kept.outcomes(2) == ["AAA", "BBB"]
     assert sorted(copies.outcomes(2)) == ["BBB", "replaced"]
+
+    assert taken.outcomes(1) == ["replaced"]
+    assert halves.found()[0] == []
 
     assert done.found() == ([], "")
     (served.home / "changed").write_bytes(b"other")
@@ -154,8 +174,8 @@ def test_a_copy_of_one_home_blocks_a_cut_replacement(cluster):
 
 
 def test_a_restore_refuses_resumes_and_no_other_write(cluster):
-    user, direct = FtpUser(cluster, cluster.files), FtpUser(cluster, cluster.files)
-    cluster.cli("user", "update", direct.name, "--upload-mode", "direct")
+    user, direct = FtpUser(cluster, cluster.files), direct_user(cluster)
+    halves = Orders(direct, "--move-to", "0s")
     for name in ["prices", "log", "table"]:
         user.client().write(name, MONDAY)
     save(cluster)
@@ -165,11 +185,16 @@ def test_a_restore_refuses_resumes_and_no_other_write(cluster):
     restore(cluster)
 
     assert_refuses_resumes(user, "prices")
+    lister = user.client()
+    lister.listdir_attr()
+    with pytest.raises(OSError, match="whole file"):
+        lister.write("prices", TUESDAY[len(MONDAY) :], "a")
     with pytest.raises(CommandFailed, match="554"):
         resume_by_curl(user, "prices")
     user.client().write("prices", TUESDAY)
     assert user.client().read("prices") == TUESDAY
 
+    assert halves.found()[0] == []
     reput(direct, "prices")
     assert direct.client().read("prices") == TUESDAY
 
@@ -204,17 +229,18 @@ def test_run_follows_a_move_and_names_what_it_cannot_know(cluster):
 def test_run_names_the_files_that_the_old_cluster_may_have_delivered(cluster):
     user = FtpUser(cluster, cluster.files)
     orders = Orders(user, "--copy-to", "0s")
-    user.client().write("before", b"order")
-    assert orders.outcomes(1) == ["order"]
-    save(cluster)
-    user.client().write("after", b"order")
+    for name in ["before", "daily"]:
+        user.client().write(name, b"order")
     assert orders.outcomes(2) == ["order", "order"]
+    save(cluster)
+    user.client().write("daily", b"other")
+    user.client().utime("daily", (1_000, 1_000))
 
     restore(cluster)
 
     queued, warnings = orders.found()
-    assert queued == ["/after"]
-    assert f"may have been delivered before a restore or a copy of the storage: /after of {user.name}" in warnings
+    assert queued == ["/daily"]
+    assert "may have been delivered before a restore" in warnings and f"/daily of {user.name}" in warnings
 
 
 @pytest.mark.long

@@ -47,7 +47,7 @@ impl State {
         });
         state.settings = settings.map(Arc::new);
         state.stop_automations();
-        let first_index = wall.0.max(index + SKIPPED_INDICES);
+        let first_index = index + SKIPPED_INDICES + wall.0;
         table::restore(&mut state, Restoration { first_index, stops_removals: true, filled_storages: Vec::new() });
         state.bans = self.bans.rewritten(|row| row.automatic.is_none().then(|| row.clone()));
         state.indices.bans_by_end.clear();
@@ -102,7 +102,6 @@ impl State {
             script_tokens: Table::default(),
             links: Table::default(),
             storages: Table::default(),
-            storage_breaks: Table::default(),
             dead_epochs: Table::default(),
             answered_numbers: Table::default(),
             restoration: Table::default(),
@@ -160,6 +159,7 @@ impl State {
             record_origins: self.record_origins.clone(),
             authorships: self.authorships.clone(),
             ssh_clients: self.ssh_clients.clone(),
+            storage_breaks: self.storage_breaks.clone(),
             leader_clock: self.leader_clock.clone(),
             automation_marks: self.automation_marks.clone(),
         }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use flotilla_archive::{ChainedEvent, EventFilter, History, Search, text};
 use flotilla_model::event::{Detail, EventKind};
-use flotilla_model::{Event, FileStatus, FileVerb, State, User, file_of};
+use flotilla_model::{Event, FilePlace, FileStatus, FileVerb, State, User, WallTime, file_of};
 
 const MAX_RENAMES: usize = 4;
 /// The number of folders above a file whose renames are followed.
 const MAX_FOLDERS_ABOVE: usize = 8;
-/// The number of failed uploads to a path after which nobody knows which file is there.
+/// The number of later events at a name after which nobody knows which file is there.
 const MAX_LATER_EVENTS: usize = 1_000;
 const MAX_DOUBTS: usize = 100;
 /// The number of a path's newest events among which its last change is looked for.
@@ -76,22 +76,52 @@ pub(crate) async fn earlier_paths(
     paths
 }
 
-/// Returns whether the event's user has since put another file at its path, or taken the file away.
+/// Returns whether a client may have put another file at the event's path since, or taken the file away.
 pub(crate) async fn has_changed_since(history: &History, state: &Arc<State>, event: &Event) -> bool {
     let Some(file) = event.job_file() else { return true };
     let Some(user) = state.user(&file.username) else { return true };
     let path = file_of(file);
-    let next = state.last_event_number() + 1;
-
-    let filter = filter_for(user, path, &CHANGES);
-    let search = Search { filter, numbers: event.number + 1..=next, newest_first: true, limit: MAX_LATER_EVENTS };
-    let later = history.collect(state, search).await.events;
-    if later.len() == MAX_LATER_EVENTS || later.iter().any(|later| is_own_change(later, user)) {
+    if state.has_loss_after(event.number) {
         return true;
     }
 
-    let above = last_change_at_or_above(history, state, user, path, next).await;
+    let is_own = |later: &Event| is_own_change(later, user);
+    if has_event_after(history, state, filter_for(user, path, &CHANGES), event.number, is_own).await {
+        return true;
+    }
+
+    // Other users see the file under other paths.
+    let place = FilePlace::in_event(file, path);
+    let name = text::path(path.rsplit(|byte| *byte == b'/').next().unwrap_or(path));
+    let others = Vec::from_iter(state.users_near(file.locate(path).0).filter(|other| other.username != user.username));
+    for other in others {
+        let filter = EventFilter { name: name.clone(), ..filter_for(other, b"", &CHANGES) };
+        let is_meant = |later: &Event| is_own_change(later, other) && concerns(later, place);
+        if has_event_after(history, state, filter, event.number, is_meant).await {
+            return true;
+        }
+    }
+
+    let above = last_change_at_or_above(history, state, user, path, state.last_event_number() + 1).await;
     above.is_some_and(|above| above.number > event.number && !is_failed_upload(&above))
+}
+
+/// Returns whether a matching event after the event `number` is meant, or too many match to tell.
+async fn has_event_after(
+    history: &History,
+    state: &Arc<State>,
+    filter: EventFilter,
+    number: u64,
+    is_meant: impl Fn(&Event) -> bool,
+) -> bool {
+    let search = Search { filter, numbers: number + 1..=u64::MAX, newest_first: true, limit: MAX_LATER_EVENTS };
+    let later = history.collect(state, search).await.events;
+    later.len() == MAX_LATER_EVENTS || later.iter().any(|event| is_meant(event))
+}
+
+fn concerns(event: &Event, place: FilePlace) -> bool {
+    let Some(file) = event.job_file() else { return false };
+    [&file.path, file_of(file)].into_iter().any(|path| FilePlace::in_event(file, path) == place)
 }
 
 /// Like [`last_change`], but the rename of a folder above `path` counts too.
@@ -147,12 +177,17 @@ pub(crate) async fn periods_in_doubt(history: &History, state: &Arc<State>, user
     let mut periods = Vec::new();
     for event in doubts {
         if let EventKind::FileEventsInDoubt { since, .. } = &event.fact {
-            let first = (since.0 / 1_000).cast_signed();
-            let last = (event.wall.0 / 1_000).cast_signed();
-            periods.push(first - CTIME_SLACK_SECONDS..=last);
+            periods.push(seconds_between(*since, event.wall));
         }
     }
     periods
+}
+
+/// Returns the seconds since 1970 that a storage's clock may have shown between two times.
+pub(crate) fn seconds_between(from: WallTime, until: WallTime) -> RangeInclusive<i64> {
+    let first = (from.0 / 1_000).cast_signed();
+    let last = (until.0 / 1_000).cast_signed();
+    first - CTIME_SLACK_SECONDS..=last
 }
 
 /// Returns whether the event is an upload that may have written something, and has failed.

@@ -50,7 +50,7 @@ struct Arrival {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Likeness {
     Same,
-    /// It may be a copy, but its time is later than the arrival.
+    /// It may be a copy, or a later file of the same size.
     Unknown,
     Other,
 }
@@ -159,7 +159,13 @@ impl FolderTrail {
         }
 
         let latest_ms = arrival.wall.0.cast_signed() + CTIME_SLACK_SECONDS * 1_000;
-        if written_ms(file) <= latest_ms { Likeness::Same } else { Likeness::Unknown }
+        let is_newer = written_ms(file) > latest_ms;
+        match (is_newer, self.state.has_loss_after(arrival.number)) {
+            (false, false) => Likeness::Same,
+            // The event of its upload is lost.
+            (true, true) => Likeness::Other,
+            _ => Likeness::Unknown,
+        }
     }
 
     /// Returns whether the file is what a failed upload has written in place.

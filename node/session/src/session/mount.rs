@@ -36,6 +36,7 @@ mod writers;
 use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use flotilla_model::{AccountId, EventMount, UploadMode, User};
 use flotilla_vfs::{InodeName, Owner, Root};
@@ -93,6 +94,8 @@ pub(crate) struct MountState {
     pub checkpoint_timer: crate::session::file::CheckpointTimer,
     series: Mutex<series::Series>,
     shown_sizes: shown::ShownSizes,
+    /// Whether the client has got the size of any file, by a stat or a listing.
+    has_shown_size: AtomicBool,
     /// The path and the size of the session's last STAT, for an append that must wait.
     pub last_stat: Mutex<Option<(VPath, u64)>>,
 }
@@ -155,6 +158,7 @@ impl MountState {
             checkpoint_timer: Default::default(),
             series: Mutex::default(),
             shown_sizes: shown::ShownSizes::default(),
+            has_shown_size: Default::default(),
             last_stat: Mutex::default(),
         }
     }

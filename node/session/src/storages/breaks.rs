@@ -21,7 +21,7 @@ pub(crate) fn is_older(file: &FileStat, time: WallTime) -> bool {
 
 /// Returns whether `file` may be a copy of one that the event `number` has recorded with another inode.
 pub(crate) fn may_be_copy(state: &State, root: &Root, number: u64, file: &FileStat) -> bool {
-    state.last_break(&root.storage).is_some_and(|last| number < last.next_event && is_older(file, last.wall))
+    state.last_copy(&root.storage).is_some_and(|last| number < last.next_event && is_older(file, last.wall))
 }
 
 impl Storages {
@@ -34,7 +34,7 @@ impl Storages {
             return Ok(());
         }
 
-        let known = cluster.storage_copy_id(&state.name);
+        let known = cluster.last_copy(&state.name).map(|last| last.copy_id);
         match self.submit_copy(state, known).await {
             Ok(()) => state.is_copy_logged.store(true, Ordering::Relaxed),
             // A storage that is in use must not fail for an upgrade.

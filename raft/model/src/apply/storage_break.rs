@@ -5,7 +5,7 @@ use crate::{CommandOutput, Refusal, Reply, Storage, StorageBreak, StorageName};
 
 pub(super) fn opened(scope: &mut Scope<'_>, name: &StorageName, copy_id: u64) -> Reply {
     scope.get::<Storage>(name).ok_or_else(|| Refusal::NameNotFound { name: name.to_string() })?;
-    if scope.state.storage_copy_id(name) == Some(copy_id) {
+    if scope.state.last_copy(name).is_some_and(|last| last.copy_id == copy_id) {
         return Ok(CommandOutput::Nothing);
     }
 

@@ -1,4 +1,5 @@
-//! The moments after which a file may have another inode than its records say (protocol rule 8.13).
+//! The moments after which the records of files are in doubt: a copy of a storage, a restore and a recovery
+//! (protocol rule 8.13).
 
 use serde::{Deserialize, Serialize};
 
@@ -18,9 +19,9 @@ pub struct StorageBreak {
 }
 
 impl State {
-    /// Returns the id of the copy of a storage that a node has reported last.
-    pub fn storage_copy_id(&self, storage: &StorageName) -> Option<u64> {
-        self.storage_breaks.get(&Some(storage.clone())).map(|row| row.copy_id)
+    /// Returns the last copy of a storage that a node has reported. The first report counts as one.
+    pub fn last_copy(&self, storage: &StorageName) -> Option<&StorageBreak> {
+        self.storage_breaks.get(&Some(storage.clone())).map(AsRef::as_ref)
     }
 
     /// Returns the last restore or recovery.
@@ -28,9 +29,8 @@ impl State {
         self.storage_breaks.get(&None).map(AsRef::as_ref)
     }
 
-    /// Returns the last break of either kind that concerns a storage.
-    pub fn last_break(&self, storage: &StorageName) -> Option<&StorageBreak> {
-        let copy = self.storage_breaks.get(&Some(storage.clone())).map(AsRef::as_ref);
-        copy.into_iter().chain(self.last_loss()).max_by_key(|row| (row.next_event, row.wall))
+    /// Returns whether a restore or a recovery may have lost events that came after the event `number`.
+    pub fn has_loss_after(&self, number: u64) -> bool {
+        self.lost_periods().any(|period| period.next_event > number)
     }
 }

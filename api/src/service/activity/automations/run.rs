@@ -155,7 +155,7 @@ impl Doubts {
 
     fn warn(&self) {
         self.left_out.warn("the history cannot show whether these files were delivered, so they are left out");
-        self.queued.warn("these files may have been delivered before a restore or a copy of the storage");
+        self.queued.warn("these files may have been delivered before a restore, an upgrade or a copy of the storage");
     }
 }
 

@@ -14,7 +14,7 @@ use flotilla_model::{
 use flotilla_vfs::{FileStat, VfsResult, split_side_name};
 
 use super::user_folder::UserFolder;
-use crate::events::file_trail::periods_in_doubt;
+use crate::events::file_trail::{periods_in_doubt, seconds_between};
 use crate::events::folder_trail::{FolderTrail, PastDelivery};
 use crate::rules::patterns::path_below;
 use crate::rules::wall_time;
@@ -152,7 +152,7 @@ impl Core {
                     Standing::SetAside
                 } else if trail.is_unfinished(&shown, file) {
                     Standing::Unfinished
-                } else if !is_recorded && doubts.iter().any(|seconds| seconds.contains(&file.ctime.0)) {
+                } else if !is_recorded && doubts.iter().any(|seconds| is_changed_within(file, seconds)) {
                     Standing::InDoubt
                 } else if spec.move_to.is_some() {
                     Standing::Undelivered
@@ -179,7 +179,7 @@ impl Core {
         Ok(ExistingFiles { files: ranked.into_iter().map(|(_, file)| file).collect(), kept, is_cut_short })
     }
 
-    /// Returns the periods in which a node's death may have left half a file in a folder, without an event.
+    /// Returns the periods in which a node's death or a restore may have left half a file in a folder, without an event.
     async fn doubts_of_direct_writers(
         &self,
         state: &Arc<State>,
@@ -203,7 +203,8 @@ impl Core {
 
             // An operator is likely to choose another mode after just such a death.
             let changed = last_change_seconds(state, writer);
-            let of_writer = periods_in_doubt(&self.services.history(), state, writer).await;
+            let mut of_writer = periods_in_doubt(&self.services.history(), state, writer).await;
+            of_writer.extend(state.lost_periods().map(|lost| seconds_between(lost.from, lost.until)));
             periods.extend(of_writer.into_iter().filter(|period| is_direct || changed >= *period.start()));
         }
         periods
@@ -234,8 +235,14 @@ impl Core {
 /// Returns whether the automation may have delivered a file before the last break of its storage. A move would have
 /// taken the file away.
 fn may_hide_delivery(state: &State, automation: &Automation, root: &Root, file: &FileStat) -> bool {
-    let Some(last) = state.last_break(&root.storage) else { return false };
-    automation.spec.move_to.is_none() && automation.created_at < last.wall.0 && is_older(file, last.wall)
+    let mut breaks = state.last_copy(&root.storage).into_iter().chain(state.last_loss());
+    automation.spec.move_to.is_none()
+        && breaks.any(|last| automation.created_at < last.wall.0 && is_older(file, last.wall))
+}
+
+/// A copy of the storage retains only the time of the last write.
+fn is_changed_within(file: &FileStat, seconds: &RangeInclusive<i64>) -> bool {
+    seconds.contains(&file.ctime.0) || seconds.contains(&file.mtime.0)
 }
 
 /// Returns the Unix time of the last change of a user or one of its groups.

@@ -1,23 +1,25 @@
 //! Guards a stored file whose replacement has lost its note, in a copy of the storage or in a restore (protocol rule
 //! 8.13).
 
+use std::sync::atomic::Ordering;
+
 use flotilla_drafts::{Draft, LastSize};
 use flotilla_model::{NotedUpload, State, UploadOrigin};
 use flotilla_vfs::FileStat;
 
 use super::{Found, Mount};
-use crate::VPath;
 use crate::session::credited_inode;
 use crate::storages::breaks::is_older;
+use crate::{StatView, VPath};
 
 impl Mount {
-    /// Returns whether the session's last STAT has given the size of `path`.
-    pub(crate) fn follows_stat(&self, path: &VPath) -> bool {
-        self.last_stat.lock().as_ref().is_some_and(|(asked, _)| asked == path)
+    /// Remembers a stat or a listing, after which an append may be a resume.
+    pub(crate) fn note_shown_size(&self, view: StatView) {
+        self.has_shown_size.fetch_or(view != StatView::NoSize, Ordering::Relaxed);
     }
 
     /// Adds to `found` what the notes at the name do not show.
-    pub(crate) fn add_lost_notes(&self, path: &VPath, follows_stat: bool, found: &mut Found) {
+    pub(crate) fn add_lost_notes(&self, path: &VPath, found: &mut Found) {
         let Some(stored) = found.stored.as_ref().filter(|stored| stored.size > 0) else { return };
         if found.state.draft != Draft::None {
             return;
@@ -34,7 +36,7 @@ impl Mount {
         }
 
         found.state.draft = Draft::Unknown;
-        if follows_stat && found.state.last_size == LastSize::None {
+        if self.has_shown_size.load(Ordering::Relaxed) && found.state.last_size == LastSize::None {
             found.state.last_size = LastSize::Fits;
         }
     }
@@ -52,12 +54,12 @@ impl Mount {
             return false;
         }
 
-        let last_break = state.last_break(&self.location.storage);
-        if last_break.is_some_and(|last| noted.modified <= last.wall && is_older(stored, last.wall)) {
+        let last_copy = state.last_copy(&self.location.storage);
+        if last_copy.is_some_and(|last| noted.modified <= last.wall && is_older(stored, last.wall)) {
             return true;
         }
 
-        // A copy of one home makes no break. Some tools retain only whole seconds.
+        // No node notices a copy of one home. Some tools retain only whole seconds.
         let is_other_file = old.inode != credited_inode(stored.inode);
         is_other_file && old.modified.0 == stored.mtime.0 && state.living_writer(noted).is_none()
     }

@@ -30,7 +30,6 @@ pub(super) async fn run(
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
-    let follows_stat = mount.follows_stat(&path);
     let turn = if flags.append { Box::pin(append_turn(mount, work, &path, flags)).await? } else { None };
     let change = mount.begin_change(work).await?;
     while let Some(upload) = mount.find_upload(work, &path).await? {
@@ -51,7 +50,7 @@ pub(super) async fn run(
     }
 
     let mut found = mount.find_for_writing(work, &path, flags, stored).await?;
-    mount.add_lost_notes(&path, follows_stat, &mut found);
+    mount.add_lost_notes(&path, &mut found);
     let action = decide(flags.into(), found.state, flags.start())?;
     if let Some(turn) = turn.as_ref().filter(|_| action != Action::Continue) {
         turn.check_size(found.state.stored)?;

@@ -40,6 +40,9 @@ async fn with_permission(
         async { mount.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| mount.failure(error)) };
     let shown = mount.show(&work, &path, view, found).await;
 
+    if shown.as_ref().is_ok_and(|shown| shown.stat.kind == FileKind::File) {
+        mount.note_shown_size(view);
+    }
     if view == StatView::SftpStat {
         let sized = shown.as_ref().ok().filter(|shown| shown.size_withheld.is_none());
         *mount.last_stat.lock() = sized.map(|shown| (path, shown.stat.size));

@@ -19,7 +19,7 @@ pub(super) struct Source {
     /// The path at which a session keeps the version, if a client replaces it.
     kept_path: Option<VPath>,
     kept_inode: Option<InodeName>,
-    /// Set if the version may have a new inode, because its home has moved or its storage has had a break. Only a file
+    /// Set if the version may have a new inode, because its home has moved or its storage was copied. Only a file
     /// from before this time can be its copy.
     copied_before: Option<WallTime>,
     /// Whether the file at the name has other bytes, although it may have the version's inode and size.
@@ -79,12 +79,12 @@ impl Source {
     /// Lets the name and the size stand for the inode, if the version may have been copied (protocol rule 8.13).
     async fn allow_copy(&mut self, job: &Delivery<'_>, has_moved: bool, loss: Loss) {
         let state = job.run.state();
-        let last_break = state.last_break(&self.mount.location().storage);
-        let break_time = last_break.filter(|last| job.event.number < last.next_event).map(|last| last.wall);
-        let copied_before = if has_moved { Some(WallTime(i64::MAX.cast_unsigned())) } else { break_time };
+        let last_copy = state.last_copy(&self.mount.location().storage);
+        let copied_at = last_copy.filter(|last| job.event.number < last.next_event).map(|last| last.wall);
+        let copied_before = if has_moved { Some(WallTime(i64::MAX.cast_unsigned())) } else { copied_at };
 
-        // A break need not have changed any inode.
-        if copied_before.is_none() || (!has_moved && self.look().await.is_ok()) {
+        // The first report of a storage has changed no inode, and `automation run` may have found the new one.
+        if copied_before.is_none() || self.look().await.is_ok() {
             return;
         }
 
