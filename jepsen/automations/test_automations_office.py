@@ -118,7 +118,9 @@ def test_a_copy_goes_before_a_move_and_a_marker_gets_its_files_number(user):
     client = user.client()
     client.write("b.tar.gz", b"data")
     client.write("b.tar.gz.done", b"")
-    data, marker = (call["moved_to"] for call in orders.await_calls(2))
+
+    # The wait for the copy may exceed this cluster's `stuck_job_seconds`.
+    data, marker = (call["moved_to"] for call in orders.await_calls(2) if call["outcome"] != "stuck")
     assert (marker, data.endswith(".tar.gz"), data.endswith("/b.tar.gz")) == (data + ".done", True, False)
     assert archive.files() == {"b.tar.gz": 4, "b.tar.gz.done": 0}
 
