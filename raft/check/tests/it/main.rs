@@ -2,6 +2,7 @@
 //! time budget of 90 seconds.
 
 mod credits;
+mod delivery;
 mod escrow;
 mod folders;
 mod lease;
