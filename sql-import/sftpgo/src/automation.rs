@@ -2,8 +2,11 @@
 //!
 //! A command quotes paths and addresses, but no URL, program or template, because those may hold secrets.
 
+mod paths;
+
 use serde_json::Value;
 
+use self::paths::{PathFilter, has_wildcard};
 use crate::json::{entries, number, text};
 
 const FILE_EVENT: u64 = 1;
@@ -21,14 +24,26 @@ pub(crate) fn covers(kind: u64) -> bool {
     CALLS.contains(&kind) || [MAIL, FILE_ACTION, EXPIRY_CHECK].contains(&kind)
 }
 
-/// Returns one command for each trigger. `actions` are the rule's steps, in order.
-pub(crate) fn commands(rule: &Value, actions: &[&Value]) -> Result<Vec<String>, &'static str> {
-    let (options, triggers) = (&rule["conditions"]["options"], triggers(rule, actions)?);
-    let filter = filter(options, triggers == ["arrival"])?;
-    let steps = steps(actions)?;
+/// The commands that stand for a rule, one for each trigger.
+#[derive(Debug)]
+pub(crate) struct Conversion {
+    pub commands: Vec<String>,
+    /// What the commands do otherwise than the rule.
+    pub differences: Vec<&'static str>,
+}
+
+/// Converts a rule. `actions` are its steps, in order.
+pub(crate) fn convert(rule: &Value, actions: &[&Value]) -> Result<Conversion, &'static str> {
+    let options = &rule["conditions"]["options"];
+    let triggers = triggers(rule, actions)?;
+    let paths = PathFilter::of(entries(&options["fs_paths"]), triggers == ["arrival"])?;
+
+    let filter = filter(options, &paths)?;
+    let steps = steps(actions, &paths.folder)?;
     if steps.iter().any(|word| word.ends_with("-to")) && triggers != ["arrival"] {
         return Err("only an upload can be copied or moved");
     }
+
     let command = |trigger: &&str| {
         let suffix = if triggers.len() > 1 { format!("-{trigger}") } else { String::new() };
         let days = if *trigger == "expiry" { " --days 14" } else { "" };
@@ -38,37 +53,81 @@ pub(crate) fn commands(rule: &Value, actions: &[&Value]) -> Result<Vec<String>, 
             quoted(&(plain_name(text(&rule["name"])) + &suffix))
         )
     };
-    Ok(triggers.iter().map(command).collect())
+
+    let mut differences = other_files(rule, &triggers, &paths, &steps);
+    differences.extend(other_steps(actions, &steps));
+    Ok(Conversion { commands: triggers.iter().map(command).collect(), differences })
 }
 
-/// Returns what the commands do otherwise than the rule.
-pub(crate) fn differences(commands: &[String], actions: &[&Value]) -> Vec<&'static str> {
-    let has = |option: &str| commands.iter().any(|command| command.contains(option));
-    let delivers = has(" --copy-to ") || has(" --move-to ");
+/// Returns where the commands fire for other files than the rule. `jepsen/automations/test_sftpgo_rules.py` runs both.
+fn other_files(rule: &Value, triggers: &[&str], paths: &PathFilter, steps: &[String]) -> Vec<&'static str> {
+    let is_on = |trigger: &str| triggers.contains(&trigger);
+    let has_renames = entries(&rule["conditions"]["fs_events"]).contains(&"rename".into());
+    let has_statuses = !entries(&rule["conditions"]["options"]["event_statuses"]).is_empty();
+    let has_names = !paths.names.is_empty();
+
+    let delivers = steps.iter().any(|word| word == "--copy-to" || word == "--move-to");
+    let mails_user = steps.windows(2).any(|pair| pair == ["--mail", "user"]);
+
+    applying(&[
+        (paths.adds_subfolders, "it also fires for files in subfolders, which the rule leaves out"),
+        (has_names, "names match in any letter case"),
+        (is_on("arrival"), "it fires 5 s after an upload, or when a rename gives a file its first matching path"),
+        (
+            is_on("arrival") && has_renames,
+            "a rename of a file that has fired is not reported, so exclude your clients' temporary names, \
+             as with --name '!*.uploading'",
+        ),
+        (is_on("arrival"), "temporary names and folders, such as *.filepart and .*, do not fire it"),
+        (is_on("arrival") && !has_statuses, "a failed upload does not fire it, but would fire --on failure"),
+        (
+            is_on("arrival") && mails_user && !delivers,
+            "the user is also told of files that others store in its folders",
+        ),
+        (
+            has_names && triggers != ["arrival"],
+            "a temporary name such as a.csv.part counts as a.csv, except on arrival",
+        ),
+        (is_on("download"), "only a download to the file's end fires it"),
+        (is_on("failure"), "it fires for each failed upload, whatever the cause"),
+        (is_on("expiry"), "it tells once, 14 days before a user expires, and not at each check afterwards"),
+    ])
+}
+
+/// Returns what the commands' steps do otherwise than the rule's actions.
+fn other_steps(actions: &[&Value], steps: &[String]) -> Vec<&'static str> {
+    let has = |option: &str| steps.iter().any(|word| word == option);
     let has_arguments = |action: &&Value| {
         let program = &action["options"]["cmd_config"];
         let is_set = |field: &str| !entries(&program[field]).is_empty();
         number(&action["type"]) == PROGRAM && (is_set("args") || is_set("env_vars"))
     };
+    let flattens = |action: &&Value| {
+        let step = file_step(&action["options"]["fs_config"]);
+        number(&action["type"]) == FILE_ACTION && step.is_some_and(|step| !step.keeps_path)
+    };
 
-    let all = [
-        (has(" --on arrival"), "it fires 5 s after an upload, and also after a rename to a matching name"),
-        (has(" --on arrival"), "temporary names and folders, such as *.filepart and .*, do not fire it"),
-        (has(" --on download"), "only a download to the file's end fires it"),
-        (has(" --on expiry"), "it tells once, 14 days before a user expires, and not at each check afterwards"),
-        (has(" --name "), "names match in any letter case"),
-        (delivers, "nothing is overwritten: a taken name gets a number, and the old file keeps the name"),
-        (delivers, "the file keeps its folders below --path, and SFTPGo puts it directly into the target"),
-        (has(" --move-to "), "a file that the user renames outside the target is moved too"),
-        (has(" --mail "), "mails are digests in fixed words, at most one in 5 minutes"),
+    applying(&[
         (
-            has(" --call "),
+            has("--copy-to") || has("--move-to"),
+            "nothing is overwritten: a taken name gets a number, and the old file keeps the name",
+        ),
+        (
+            actions.iter().any(flattens),
+            "the file keeps its folders below --path, and SFTPGo puts it directly into the target",
+        ),
+        (has("--move-to"), "a file that the user renames outside the target is moved too"),
+        (has("--mail"), "mails are digests in fixed words, at most one in 5 minutes"),
+        (
+            has("--call"),
             "--call needs a [[receiver]] of that name, which gets the fields of a hook call and no template",
         ),
-        (has(" --on failure "), "it fires for each failed upload, whatever the cause"),
         (actions.iter().any(has_arguments), "the program gets neither its arguments nor its variables"),
-    ];
-    all.into_iter().filter_map(|(applies, difference)| applies.then_some(difference)).collect()
+    ])
+}
+
+fn applying(differences: &[(bool, &'static str)]) -> Vec<&'static str> {
+    differences.iter().filter(|(applies, _)| *applies).map(|(_, difference)| *difference).collect()
 }
 
 fn triggers(rule: &Value, actions: &[&Value]) -> Result<Vec<&'static str>, &'static str> {
@@ -93,7 +152,7 @@ fn triggers(rule: &Value, actions: &[&Value]) -> Result<Vec<&'static str>, &'sta
     Some(Vec::from_iter(all.into_iter().flatten().flatten())).filter(|all| !all.is_empty()).ok_or("it has no event")
 }
 
-fn filter(options: &Value, is_arrival: bool) -> Result<Words, &'static str> {
+fn filter(options: &Value, paths: &PathFilter) -> Result<Words, &'static str> {
     if !entries(&options["protocols"]).is_empty() || number(&options["max_size"]) > 0 {
         return Err("an automation filters by no protocol and no largest size");
     }
@@ -111,54 +170,18 @@ fn filter(options: &Value, is_arrival: bool) -> Result<Words, &'static str> {
         words.extend(names.into_iter().flat_map(|name| [option.into(), name.into()]));
     }
 
-    let exclusions = excluded_names(entries(&options["fs_paths"]), is_arrival)?;
-    let wanted = if exclusions.is_some() { Vec::new() } else { patterns("fs_paths")? };
-    words.extend(exclusions.into_iter().flatten().flat_map(|name| ["--name".into(), format!("!{name}")]));
-
-    let paths = wanted.into_iter().map(split_path).collect::<Option<Vec<_>>>();
-    let paths = paths.filter(|all| all.iter().all(|path| path.0 == all[0].0));
-    let paths = paths.ok_or("its paths are not patterns such as /in/**/*.csv in one folder with its subfolders")?;
-    words.extend(
-        paths.first().filter(|path| !path.0.is_empty()).into_iter().flat_map(|path| ["--path".into(), path.0.into()]),
-    );
-    words.extend(paths.iter().flat_map(|path| ["--name".into(), path.1.into()]));
+    if !paths.folder.is_empty() {
+        words.extend(["--path".into(), paths.folder.clone()]);
+    }
+    words.extend(paths.names.iter().flat_map(|name| ["--name".into(), name.clone()]));
     if let size @ 1.. = number(&options["min_size"]) {
         words.extend(["--min-size".into(), size.to_string()]);
     }
     Ok(words)
 }
 
-/// Returns the names that a list of only inverse patterns excludes, or `None` for any other list.
-fn excluded_names(patterns: &[Value], is_arrival: bool) -> Result<Option<Vec<&str>>, &'static str> {
-    if patterns.is_empty() || patterns.iter().any(|one| one["inverse_match"] != true) {
-        return Ok(None);
-    }
-
-    let mut names = Vec::new();
-    for pattern in patterns.iter().map(|one| text(&one["pattern"])) {
-        let name = pattern.rsplit('/').next().unwrap_or_default();
-        if is_arrival && flotilla_model::is_temporary(name) {
-            continue;
-        }
-
-        let everywhere = pattern.trim_start_matches('/').strip_prefix("**/").filter(|name| !name.contains(['/', '{']));
-        names.push(everywhere.ok_or("it has an inverse pattern other than /**/NAME")?);
-    }
-    Ok(Some(names))
-}
-
-fn has_wildcard(text: &str) -> bool {
-    text.contains(['*', '?', '[', '{', '\\'])
-}
-
-/// Splits `/in/**/*.csv` or `/in/**` into a folder and a pattern for names. One without `**` excludes subfolders.
-fn split_path(pattern: &str) -> Option<(&str, &str)> {
-    let (folder, name) = pattern.split_once("/**")?;
-    let name = if name.is_empty() { "*" } else { name.strip_prefix('/')? };
-    (!has_wildcard(folder) && !name.contains(['/', '{']) && !name.starts_with('!')).then_some((folder, name))
-}
-
-fn steps(actions: &[&Value]) -> Result<Words, &'static str> {
+/// Words the actions. `source` is the automation's `--path`.
+fn steps(actions: &[&Value], source: &str) -> Result<Words, &'static str> {
     let mut words = Words::new();
     for action in actions {
         let (kind, options) = (number(&action["type"]), &action["options"]);
@@ -175,10 +198,10 @@ fn steps(actions: &[&Value]) -> Result<Words, &'static str> {
                 }
             }
             FILE_ACTION => {
-                let step = file_step(&options["fs_config"]).filter(|step| !has(&step[0]));
-                words.extend(
-                    step.ok_or("its file action is no single rename or copy of the event's file into a folder")?,
-                );
+                let step = file_step(&options["fs_config"]).filter(|step| !has(step.option));
+                let step =
+                    step.ok_or("its file action is no single rename or copy of the event's file into a folder")?;
+                words.extend([step.option.into(), step.target(source)?]);
             }
             _ if !CALLS.contains(&kind) => return Err("an automation lacks one of its actions"),
             _ if has("--call") => return Err("an automation calls only one receiver"),
@@ -219,7 +242,28 @@ fn plain_template(path: &str) -> String {
     path.replace("{{.", "{{").replace("/{{Virtual", "{{Virtual")
 }
 
-fn file_step(config: &Value) -> Option<[String; 2]> {
+/// A copy or a rename of the event's file into a folder.
+struct FileStep {
+    option: &'static str,
+    folder: String,
+    /// Whether the file keeps its whole path below the folder.
+    keeps_path: bool,
+}
+
+impl FileStep {
+    /// Returns the automation's target, below which a file keeps only its path below `source`.
+    fn target(&self, source: &str) -> Result<String, &'static str> {
+        if !self.keeps_path {
+            return Ok(self.folder.clone());
+        }
+        if source.contains('%') {
+            return Err("the target of an automation cannot hold %");
+        }
+        Ok(format!("{}{source}", self.folder))
+    }
+}
+
+fn file_step(config: &Value) -> Option<FileStep> {
     let (option, pairs) = match number(&config["type"]) {
         1 => ("--move-to", entries(&config["renames"])),
         6 => ("--copy-to", entries(&config["copy"])),
@@ -227,10 +271,19 @@ fn file_step(config: &Value) -> Option<[String; 2]> {
     };
     let [pair] = pairs else { return None };
     let [from, to] = ["key", "value"].map(|field| plain_template(text(&pair[field])));
-    let folder =
-        to.strip_suffix("/{{ObjectName}}").or_else(|| to.strip_suffix('/').filter(|_| option == "--copy-to"))?;
-    let folder = Some(folder).filter(|folder| !folder.contains('%'))?.replace("{{Name}}", "%username%");
-    (from == "{{VirtualPath}}" && folder.starts_with('/') && !folder.contains("{{")).then(|| [option.into(), folder])
+
+    let mut to = to.replace("{{VirtualDirPath}}/{{ObjectName}}", "{{VirtualPath}}");
+    if option == "--copy-to" && to.ends_with('/') {
+        to += "{{ObjectName}}";
+    }
+    let keeps_path = to.ends_with("{{VirtualPath}}");
+    let folder = to.strip_suffix(if keeps_path { "{{VirtualPath}}" } else { "/{{ObjectName}}" })?;
+    if from != "{{VirtualPath}}" || !folder.starts_with('/') || folder.contains('%') {
+        return None;
+    }
+
+    let folder = folder.replace("{{Name}}", "%username%");
+    if folder.contains("{{") { None } else { Some(FileStep { option, folder, keeps_path }) }
 }
 
 fn plain_name(name: &str) -> String {
@@ -248,9 +301,9 @@ mod tests {
 
     use super::*;
 
-    fn converted(events: &[&str], options: Value, actions: &[Value]) -> Result<String, &'static str> {
+    fn converted(events: &[&str], options: Value, actions: &[Value]) -> Result<Conversion, &'static str> {
         let rule = json!({"name": "new orders", "trigger": 1, "conditions": {"fs_events": events, "options": options}});
-        commands(&rule, &Vec::from_iter(actions)).map(|all| all.join("\n"))
+        convert(&rule, &Vec::from_iter(actions))
     }
 
     #[test]
@@ -262,11 +315,12 @@ mod tests {
         let options = json!({"group_names": [{"pattern": "edi"}], "fs_paths": [{"pattern": "/it's/**/*.csv"}]});
         let steps = [moves.clone(), call.clone(), mail(json!({"recipients": ["{{Email}}"], "bcc": ["a@example.com"]}))];
         assert_eq!(
-            converted(&["upload"], options, &steps).unwrap(),
+            converted(&["upload"], options, &steps).unwrap().commands[0],
             "flotilla automation add new-orders --on arrival --group edi --path '/it'\\''s' --name '*.csv' \
              --move-to /done/%username% --call erp --mail user --mail a@example.com"
         );
-        let both = converted(&["download", "delete"], json!({}), std::slice::from_ref(&call)).unwrap();
+        let both =
+            converted(&["download", "delete"], json!({}), std::slice::from_ref(&call)).unwrap().commands.join("\n");
         assert!(both.contains("new-orders-download --on download --call erp\n") && both.contains("--on delete"));
 
         let copy = json!({"type": 6, "copy": [{"key": "{{VirtualPath}}", "value": "/cur/"}]});
@@ -274,9 +328,9 @@ mod tests {
         let steps = [copy, delete].map(|config| json!({"type": 9, "options": {"fs_config": config}}));
         let not = |pattern| json!({"pattern": pattern, "inverse_match": true});
         let options = json!({"fs_paths": [not("/*.filepart"), not("/**/*.log")]});
-        let command = converted(&["upload", "rename"], options, &steps).unwrap();
-        assert_eq!(command, "flotilla automation add new-orders --on arrival --name '!*.log' --move-to /cur");
-        assert!(differences(&[command], &[]).concat().contains("nothing is overwritten"));
+        let Conversion { commands, differences } = converted(&["upload", "rename"], options, &steps).unwrap();
+        assert_eq!(commands, ["flotilla automation add new-orders --on arrival --name '!*.log' --move-to /cur"]);
+        assert!(differences.concat().contains("nothing is overwritten"));
 
         for (events, options, action, reason) in [
             ("rename", json!({}), &call, "one of its events"),
@@ -285,7 +339,8 @@ mod tests {
             ("upload", json!({"protocols": ["FTP"]}), &call, "protocol"),
             ("upload", json!({"names": [{"pattern": "a*"}]}), &call, "by a pattern"),
             ("upload", json!({"names": [{"pattern": "a", "inverse_match": true}]}), &call, "inverse"),
-            ("upload", json!({"fs_paths": [{"pattern": "/in/*.csv"}]}), &call, "subfolders"),
+            ("upload", json!({"fs_paths": [{"pattern": "/*/in/*.csv"}]}), &call, "one folder"),
+            ("upload", json!({"fs_paths": [{"pattern": "*.csv"}]}), &call, "matches no file"),
             ("upload", json!({}), &mail(json!({"attachments": ["/x"]})), "attachments"),
         ] {
             let refusal = converted(&[events], options, std::slice::from_ref(action)).unwrap_err();

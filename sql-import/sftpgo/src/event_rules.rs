@@ -66,7 +66,7 @@ impl EventRules {
         let checks_expiry = steps.iter().any(|(action, _)| number(&action["type"]) == automation::EXPIRY_CHECK);
         let runs_after_failure = |options: &Value| options["is_failure_action"] == true && !checks_expiry;
         let usual = Vec::from_iter(steps.iter().filter(|(_, options)| !runs_after_failure(options)).map(|step| step.0));
-        let commands = automation::commands(rule, &usual);
+        let conversion = automation::convert(rule, &usual);
 
         for (action, options) in steps {
             let kind = number(&action["type"]);
@@ -78,7 +78,7 @@ impl EventRules {
                 RETENTION if follows_lost_step => Err("it follows a step that is lost"),
                 RETENTION | TRANSFER_RESET => self.take_over(rule, action),
                 _ if automation::covers(kind) => {
-                    Err(commands.as_ref().err().copied().unwrap_or("it needs an automation"))
+                    Err(conversion.as_ref().err().copied().unwrap_or("it needs an automation"))
                 }
                 _ => Err(advice(kind)),
             };
@@ -88,9 +88,9 @@ impl EventRules {
                 Err(why) => format!("{} is not imported ({why})", action_name(kind)),
             });
         }
-        if let Ok(commands) = commands {
-            let list = commands.join("` and `");
-            let differences = automation::differences(&commands, &usual).join("; ");
+        if let Ok(conversion) = conversion {
+            let list = conversion.commands.join("` and `");
+            let differences = conversion.differences.join("; ");
             fates.push(format!("run `{list}`, which differs from the rule: {differences}"));
         }
         if restricts {
