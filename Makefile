@@ -7,7 +7,7 @@ CARGO ?= cargo
 .PHONY: suite-programs bench-programs gate-programs gate-needs gate-pytest test-gate test-boot lint-console
 .PHONY: test-console screenshot test-stores lint-java test-ftp test-uploads test-accounts test-clients test-shares
 .PHONY: bench-stores ssh-audit suites join-million import-million bench jepsen jepsen-smoke test-long soak mutants sim
-.PHONY: sim-program sim-gate sim-replay sim-mutants test-jobs test-procedures
+.PHONY: test-firefox sim-program sim-gate sim-replay sim-mutants test-jobs test-procedures
 
 MAIN_TARGETS = dev test verify check fix book audit dist
 help:            ## this text
@@ -175,6 +175,10 @@ test-console: lint-console test-programs ## the web console in Chromium, after i
 	@rm -rf target/test-reports/console
 	FLOTILLA=$(TARGET)/debug/flotilla .ci/twice console sh -c 'npm --prefix $(BROWSER_TESTS) test --silent >&2'
 
+test-firefox: test-programs ## the portal's uploads in Debian's Firefox (needs Node 20)
+	BROWSER=firefox $(BROWSER_TESTS)/install.sh
+	BROWSER=firefox FLOTILLA=$(TARGET)/debug/flotilla node --test --test-reporter=spec $(BROWSER_TESTS)/portal-uploads.test.js
+
 screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic, and docs/portal.png
 	$(BROWSER_TESTS)/install.sh
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/screenshot.js $(MINUTES)
@@ -266,7 +270,7 @@ jepsen-smoke: test-programs ## the gate's fault run of some two minutes: three n
 # whereas CI uses fixed ones.
 LONG ?= 600
 NEW_SEED := $(shell date +%s)
-test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the largest models, the stores' faults, the manual's procedures, then the simulation and a run with all faults for LONG seconds each
+test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the largest models, the stores' faults, the manual's procedures, Firefox, then the simulation and a run with all faults for LONG seconds each
 	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
 	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
 	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
@@ -275,6 +279,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds o
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
 	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads test-jobs ARGS="-m ''"
 	$(MAKE) test-procedures ARGS=
+	$(MAKE) test-firefox
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 

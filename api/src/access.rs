@@ -70,6 +70,7 @@ pub enum Verb {
     ChangePassword,
     /// Sets or removes a user's secret for one-time codes.
     SetUserTotp,
+    /// Demands or renews a user's setup in the portal. Cancelling one is [`Verb::UpdateUser`].
     SetUserSetup,
     SetAdminTotp,
     SetOwnTotp,
@@ -116,10 +117,12 @@ impl Verb {
             Verb::ListActions => Some("view_events"),
             Verb::ResendActions | Verb::DismissActions => Some("*"),
             Verb::ListUploads | Verb::ListLinks => Some("view_users"),
-            Verb::RemoveUpload | Verb::RevokeLink => Some("edit_users"),
+            Verb::RemoveUpload => Some("edit_users"),
+            Verb::RevokeLink => Some("revoke_links"),
             Verb::ResetPassword => Some("reset_passwords"),
             Verb::DeleteUser => Some("del_users"),
-            Verb::SetUserTotp | Verb::SetUserSetup => Some("edit_users"),
+            Verb::SetUserTotp => Some("edit_users"),
+            Verb::SetUserSetup => Some("demand_setups"),
             Verb::SetAdminTotp => Some("*"),
             Verb::SetOwnTotp => None,
             Verb::ListAuthorities | Verb::AddAuthority | Verb::RemoveAuthority | Verb::RevokeCertificates => Some("*"),
@@ -150,10 +153,16 @@ impl Verb {
         }
     }
 
+    /// Returns whether this operation has a permission of its own, which `edit_users` includes.
+    pub fn is_part_of_editing(self) -> bool {
+        matches!(self, Verb::ResetPassword | Verb::SetUserSetup | Verb::RevokeLink)
+    }
+
     /// Returns whether the permission `held` is enough for this operation. `has_role` describes its holder.
     pub fn is_allowed_by(self, held: &str, has_role: bool) -> bool {
         match (self, held) {
-            (_, "*") | (Verb::ResetPassword, "edit_users") => true,
+            (_, "*") => true,
+            (_, "edit_users") if self.is_part_of_editing() => true,
             // Such an admin sees no role but its own.
             (Verb::Record(RecordAction::Get, RecordKind::Role), "view_users") => has_role,
             _ => self.permission().is_none_or(|needed| needed == held),
@@ -201,7 +210,7 @@ impl Verb {
 
 /// All valid admin permissions, named as in SFTPGo where it has them. Some control nothing here, and exist only so that SFTPGo's admins
 /// can be imported.
-pub const PERMISSIONS: [&str; 17] = [
+pub const PERMISSIONS: [&str; 19] = [
     "*",
     "add_users",
     "edit_users",
@@ -219,6 +228,8 @@ pub const PERMISSIONS: [&str; 17] = [
     "disable_mfa",
     "manage_automations",
     "reset_passwords",
+    "demand_setups",
+    "revoke_links",
 ];
 
 /// Maps each gRPC method path to the admin operation that it performs.

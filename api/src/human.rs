@@ -5,6 +5,7 @@ pub mod change;
 pub mod date;
 pub mod event;
 pub mod examples;
+pub mod link;
 pub mod past_rules;
 pub mod patterns;
 pub mod permissions;

@@ -196,7 +196,7 @@ fn credential_routes(routes: Routes) -> Routes {
         .route(Put, "/users/{username}/totp", SetUserTotp, "Sets a user's secret for one-time codes", totp::set_user)
         .route(Delete, "/users/{username}/totp", SetUserTotp, "Removes a user's secret", totp::remove_user)
         .route(Put, "/users/{username}/setup", SetUserSetup, "Demands a user's setup in the portal", setups::open)
-        .route(Delete, "/users/{username}/setup", SetUserSetup, "Cancels a user's setup", setups::cancel)
+        .route(Delete, "/users/{username}/setup", UpdateUser, "Cancels a user's setup", setups::cancel)
         .route(Put, "/admins/{username}/totp", SetAdminTotp, "Sets an admin's secret for codes", totp::set_admin)
         .route(Delete, "/admins/{username}/totp", SetAdminTotp, "Removes an admin's secret", totp::remove_admin)
         .route(Put, "/admin/totp", SetOwnTotp, "Turns the caller's one-time codes on or off", totp::set_own)
@@ -266,7 +266,7 @@ fn automation_routes(routes: Routes) -> Routes {
         .route(Post, "/automations/{name}/test", read, "Tries a stored automation", automations::test)
         .route(Post, "/automations/{name}/run", change, "Queues the matching files that exist", automations::run)
         .route(Post, "/automations/{name}/resend", change, "Queues given-up jobs again", automations::resend)
-        .route(Post, "/automations/{name}/dismiss", change, "Forgets given-up jobs", automations::dismiss)
+        .route(Post, "/automations/{name}/dismiss", change, "Ends waiting or given-up jobs", automations::dismiss)
         .route(Get, "/expected-files", list, "The files that deadlines expect today", automations::expected_files)
 }
 

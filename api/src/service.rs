@@ -52,6 +52,10 @@ pub struct AppliedChange {
 }
 
 impl AppliedChange {
+    pub fn has_changed_nothing(&self) -> bool {
+        self.done == CommandOutput::Nothing
+    }
+
     /// Builds the result for a retried request, whose change was already applied at `index`.
     pub(crate) fn repeated(index: LogIndex, request_id: RequestId) -> AppliedChange {
         AppliedChange {

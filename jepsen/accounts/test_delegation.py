@@ -12,7 +12,7 @@ from support.automations import Automation
 from support.cluster import PROGRAM
 from support.logins import Console, get_token, new_admin
 from support.portal import user, user_with  # noqa: F401
-from support.portal_cluster import Client, PortalCluster
+from support.portal_cluster import Browser, Client, PortalCluster
 from support.processes import CommandFailed, run, soon
 from support.servers import ok
 from support.virtual_folders import Share
@@ -210,6 +210,53 @@ def test_a_help_desk_resets_a_password_and_changes_nothing_else(cluster, user_wi
     desk.is_refused("edit_users", "user", "mount", user.name, f"{Share(cluster).name}=/drop")
     desk.is_refused("edit_users", "user", "passwd", user.name, "--no-password")
     assert desk.rest("PUT", f"users/{user.name}/password", {"password": ""}).status_code == 400
+
+
+def test_a_help_desk_gives_a_temporary_password_that_opens_only_its_own_change(cluster, user_with):
+    desk = Admin(cluster, "view_users", "reset_passwords", "demand_setups")
+    console = desk.console()
+
+    def in_console(name, password):
+        path = f"user/password?name={name}"
+        page = console.page(path)
+        assert 'name="temporary"' in page
+        ok(console.submit(page, path, password=password, password_again=password, temporary="yes"))
+
+    for give in [
+        lambda name, password: desk.cli("user", "passwd", name, "--temporary", "--password-file", "-", input=password),
+        lambda name, password: ok(
+            desk.rest("PUT", f"users/{name}/password", {"password": password, "temporary": True})
+        ),
+        in_console,
+    ]:
+        user = user_with()
+        give(user.name, "a temporary password")
+        assert Client(cluster).get("/files/", auth=(user.name, "a temporary password")).status_code == 401
+        assert ok(Browser(cluster).log_in(user.name, "a temporary password")).url.endswith("/setup")
+
+    desk.cli("user", "setup", user.name, "--password", "--within", "3d")
+    desk.is_refused("edit_users", "user", "setup", user.name, "--cancel")
+
+
+def test_a_temporary_password_that_the_user_could_not_change_is_not_set(cluster, user_with):
+    user = user_with(filters={"portal": ["files"]})
+    command = ["user", "passwd", user.name, "--temporary", "--password-file", "-"]
+
+    Admin(cluster, "reset_passwords", "demand_setups").is_refused("lacks the right", *command, input="a new password")
+    Admin(cluster, "reset_passwords").is_refused("demand_setups", *command, input="a new password")
+    ok(user.basic().get("/files/"))
+
+
+def test_a_help_desk_revokes_a_link_only_with_its_own_permission(cluster, user_with):
+    user = user_with()
+    path = user.browser().share("/", "drop")
+    (link,) = ok(cluster.rest("GET", f"links/{user.name}")).json()
+
+    Admin(cluster, "view_users", "reset_passwords").is_refused("revoke_links", "link", "revoke", user.name, link["id"])
+    ok(Client(cluster).get(path))
+
+    Admin(cluster, "revoke_links").cli("link", "revoke", user.name, link["id"])
+    assert not Client(cluster).get(path).ok
 
 
 def test_a_reset_stays_within_the_role_and_gives_no_first_password(cluster, tenant, user_with):

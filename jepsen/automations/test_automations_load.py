@@ -7,6 +7,7 @@ import pytest
 from support.automations import Automation, address
 from support.processes import soon
 from support.servers import ok
+from support.virtual_folders import Share
 from test_automations import cluster  # noqa: F401
 
 pytestmark = pytest.mark.long
@@ -31,6 +32,24 @@ def test_ten_thousand_uploads_make_two_mails(user, tmp_path):
     counts = [int(mail["subject"].split()[-2]) for mail in user.cluster.mail.to(to)]
     print(f"\n10,000 uploads in {seconds:.0f} s made mails of {counts} events")
     assert (sum(counts), len(counts) <= 2 + seconds // 60) == (10_000, True)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("target", ["/done", "folder:{}"])
+def test_the_moves_of_a_burst_share_their_log_entries(user, tmp_path, target):
+    count, inbox = 2_000, Share(user.cluster)
+    orders = Automation(user, f"--move-to {target.format(inbox.name)} --call erp --after 0s")
+    before = user.cluster.log_index()
+
+    uploading = upload(user, tmp_path / "files", count)
+    uploaded_at, early = time.monotonic(), len(orders.calls())
+    soon(lambda: len(orders.calls()) == count, 800)
+    moving = uploading + time.monotonic() - uploaded_at
+
+    entries = (user.cluster.log_index() - before) / count
+    print(f"\n{count / uploading:.0f} uploads and {count / moving:.0f} moves a second, {entries:.2f} entries a file")
+    print(f"{early} were moved and called when the upload ended")
+    assert entries < 3
 
 
 def test_a_job_starts_after_its_wait_and_after_its_runners_death(user):

@@ -1,46 +1,55 @@
-"""Checks the five statements of docs/automations.md on seeded days of a back office.
+"""Checks the guarantees of docs/automations.md for copies and moves, on seeded days of a back office.
 
-Partners send files while the target is slow, full or absent, retention runs, the node dies, the clock jumps and a backup
-is restored. The judge knows what the clients were told, and what the target and the mailbox hold. `FLOTILLA_SEED`
-selects other days.
+Partners send files while the target is slow, full or absent, retention runs, the jobs' node dies or freezes, a backup
+is restored and the clock is wrong. A consumer takes each file away at once. The judge knows what the clients were told,
+what the consumer has got, and the notices. `FLOTILLA_SEED` selects other days.
 """
 
-import collections
 import contextlib
 import itertools
 import json
+import os
 import random
+import re
+import signal
+import threading
 import time
+from pathlib import PurePath
 
 import pytest
-from partners import HABITS, WAIT, Partner
-from support.automations import MailServer, address
+import upload_habits
+from consumer import Consumer
+from partners import HABITS, STANDING_ORDER, WAIT, Partner
+from support.automations import MailServer, Receiver, address
 from support.processes import soon
 from support.proxy import Proxy
 from support.servers import Folder, ok
 from support.terminal import on_terminal
 from support.timed_cluster import TimedCluster
 
-HOUR, DAY = 3600, 86400
-# The node's clock is ahead of the storage's from its start, so every file is older than the retention of `/in`.
-AHEAD = 2 * HOUR
-RETENTION = [{"path": "/in", "retention": 1}, {"path": "/archive", "retention": 14 * 24}]
+# The nodes' clock is ahead of the storage's from their start, so every file is older than the retention of `/in`.
+AHEAD = 2 * 3600
+RETENTION = [{"path": "/in", "retention": 1}]
 ROOM = 1 << 30
+DAY = 86400
+# Each automation serves one partner. Each of its steps has a folder of that name in the inbox.
+STEPS = {"moves": ["move"], "copies": ["copy"], "both": ["copy", "move"]}
 
 
 class Office:
     def __init__(self, folder):
-        self.mail = MailServer(folder)
+        self.mail, self.receiver = MailServer(folder), Receiver()
         self.hook = Proxy(None)
         self.hook.usual = self.before_upload
         self.delay = 0
 
         (folder / "cluster").mkdir()
-        self.node = TimedCluster(folder / "cluster")
-        self.node.initial_shift = AHEAD
+        self.cluster = TimedCluster(folder / "cluster")
+        self.cluster.initial_shift = AHEAD
         self.folder = folder
         self.target = Folder(folder / "target")
         self.inbox = self.target.folder / "inbox"
+        self.consumer = Consumer(self.inbox, folder / "desk")
 
     def settings(self):
         return f"""
@@ -51,9 +60,10 @@ class Office:
             execute_on = ['pre-upload']
             hook = '{self.hook.url}'
             {self.mail.section()}
+            {self.receiver.section()}
             [[storage]]
             name = 'files'
-            path = '{self.node.folder / "files"}'
+            path = '{self.cluster.folder / "files"}'
             {self.target.section()}
         """
 
@@ -63,73 +73,81 @@ class Office:
         return 200, {}, b""
 
     def open(self):
-        node = self.node
-        ok(node.rest("POST", "folders", {"name": "inbox", "mapped_path": str(self.inbox), "quota_size": ROOM}))
-        self.partners = [Partner(node, node.files, self.folder, filters={"retention": RETENTION}) for _ in range(3)]
-        steps = ["--move-to", "folder:inbox/%username%", "--mail", address(), "--after", f"{WAIT}s"]
-        node.cli("automation", "add", "orders", "--on", "arrival", "--path", "/in", *steps)
+        cluster = self.cluster
+        ok(cluster.rest("POST", "folders", {"name": "inbox", "mapped_path": str(self.inbox), "quota_size": ROOM}))
+
+        self.partners = {}
+        for name, steps in STEPS.items():
+            self.partners[name] = Partner(cluster, cluster.files, self.folder, filters={"retention": RETENTION})
+            options = f"--on arrival --user {self.partners[name].name} --path /in --name !*.writing --after {WAIT}s"
+            options += "".join(f" --{step}-to folder:inbox/%username%/{step}" for step in steps)
+            cluster.cli("automation", "add", name, *options.split(), "--call", "erp")
 
     def work(self, habits):
         for habit in habits:
-            partner = random.choice(self.partners)
+            partner = random.choice(list(self.partners.values()))
             habit(partner)
             partner.leave()
 
-    def await_mail(self, automation, *words):
-        """Waits for a line with all the words. A new address spares the wait for the next digest."""
+    def status(self, automation):
+        return self.cluster.get(f"automations/{automation}")["status"]
 
-        def is_told():
-            if any(all(word in line for word in words) for line in self.mailbox()):
-                return True
-            self.node.cli("automation", "update", automation, "--mail", address())
-            time.sleep(WAIT + 5)
-            return False
+    def calls(self, automation, outcome):
+        """Returns each call once, because calls may be repeated."""
+        calls = {call["id"]: call for call in self.receiver.calls if call["automation"] == automation}
+        return [call for call in calls.values() if call["outcome"] == outcome]
 
-        soon(is_told, 45)
+    def await_jobs(self):
+        def are_done():
+            for name in STEPS:
+                status = self.status(name)
+                assert status["owed"] == 0, status
 
-    def mailbox(self):
-        return [line for _, mail in self.mail.mails for line in mail.get_content().splitlines()]
-
-    def delivered(self, partner):
-        """Returns the folder and the content of each of a partner's files at the target, in the order of their coming."""
-        top = self.inbox / partner.name
-        files = sorted((file for file in top.rglob("*") if file.is_file()), key=lambda file: file.stat().st_ctime_ns)
-        return [(str("in" / file.parent.relative_to(top)), file.read_bytes()) for file in files]
-
-    def await_deliveries(self):
-        def all_came():
-            for partner in self.partners:
-                came = [content for _, content in self.delivered(partner)]
-                assert [one.path for one in partner.sent if not one.is_withdrawn and one.content not in came] == []
-
-        soon(all_came, 60)
+        soon(are_done)
 
     def is_slow(self, habits):
-        self.delay = 0.3
+        self.delay = 0.2
         self.work(habits)
-        self.await_deliveries()
+        self.await_jobs()
         self.delay = 0
 
-    @contextlib.contextmanager
-    def full_target(self):
-        self.node.cli("folder", "update", "inbox", "--quota-size", "1")
-        yield
-        self.node.cli("folder", "update", "inbox", "--quota-size", ROOM)
+    def set_room(self, size):
+        self.cluster.cli("folder", "update", "inbox", "--quota-size", size)
 
     def is_full_while_retention_runs(self, habits):
-        with self.full_target():
-            self.work([Partner.reuses_one_name, *habits])
-            for partner in self.partners:
-                partner.client().write("in/old.tmp", b"no job waits for this")
-                self.run_retention(partner)
-                assert not (partner.home / "in/old.tmp").exists()
+        """Nobody empties the inbox, so it holds an order that equals a waiting one."""
 
-            self.await_mail("orders", "stuck", "quota")
-            soon(lambda: self.node.metric("flotilla_automation_jobs_stuck") > 0)
+        def send_standing_orders():
+            for partner in self.partners.values():
+                partner.send(upload_habits.writes, "in/standing.csv", STANDING_ORDER)
+                partner.leave()
+
+        with self.consumer.away():
+            send_standing_orders()
+            self.await_jobs()
+
+            self.set_room(1)
+            calls_before = len(self.receiver.calls)
+            send_standing_orders()
+            self.work([Partner.reuses_one_name, *habits])
+            for partner in self.partners.values():
+                self.run_retention(partner)
+
+            soon(lambda: any("quota" in call.get("reason", "") for call in self.receiver.calls[calls_before:]))
+            soon(lambda: self.cluster.metric("flotilla_automation_jobs_stuck") > 0)
+            self.set_room(ROOM)
+            self.await_jobs()
+
+    def run_retention(self, partner):
+        partner.client().write("in/old.tmp", b"no job waits for this")
+        self.cluster.cli("retention", "run", partner.name)
+        soon(lambda: self.cluster.get(f"users/{partner.name}/retention")["state"] == "finished")
+        assert not (partner.home / "in/old.tmp").exists()
+        partner.leave()
 
     def is_absent(self, habits):
         def refusals():
-            return sum(line.get("message") == "storage refused" for line in self.node.log())
+            return sum(line.get("message") == "storage refused" for line in self.cluster.log())
 
         before = refusals()
         marker = self.target.folder / ".flotilla/marker"
@@ -138,168 +156,186 @@ class Office:
         self.work(habits)
         (self.folder / "marker").rename(marker)
 
-    def loses_its_node(self, habits):
-        self.delay = 0.3
-        self.work([*habits, Partner.sends_data_and_marker])
-        time.sleep(WAIT + random.random() / 2)
-        self.node.restart(0)
-        self.delay = 0
+    def stop_runner(self, habits, lateness):
+        """Freezes the node that runs an automation's jobs, `lateness` seconds after a file has appeared. Returns the
+        automation and the node."""
+        name = random.choice(list(STEPS))
+        partner = self.partners[name]
+        self.delay = 0.2
+        self.work(habits)
+        partner.sends_a_folder_and_marker()
+        partner.sends_data_and_marker()
+        runner = soon(lambda: self.status(name)["runners"][0]) - 1
 
-    def run_retention(self, partner):
-        self.node.cli("retention", "run", partner.name)
-        soon(lambda: self.node.get(f"users/{partner.name}/retention")["state"] == "finished")
+        is_stopped = threading.Event()
+
+        def stop():
+            time.sleep(lateness)
+            os.kill(self.cluster.pids[runner], signal.SIGSTOP)
+            is_stopped.set()
+
+        self.consumer.at_next_file(stop)
+        assert is_stopped.wait(60)
+        self.delay = 0
+        return name, runner
+
+    def loses_its_runner(self, habits, lateness=0):
+        """Without lateness, the consumer has a file of whose delivery the log knows nothing."""
+        _, runner = self.stop_runner(habits, lateness)
+        self.consumer.take_all()
+        self.cluster.restart(runner)
+
+    def loses_its_runner_later(self, habits):
+        self.loses_its_runner(habits, random.random() / 4)
+
+    def has_a_frozen_runner(self, habits):
+        """The runner wakes in the middle of a step that another node has finished."""
+        name, runner = self.stop_runner(habits, random.choice([0, random.random() / 4]))
+        marker = "/" + self.partners[name].sent[-1].path
+        try:
+            soon(lambda: any(call.get("file") == marker and "stuck" != call["outcome"] for call in self.receiver.calls))
+        finally:
+            os.kill(self.cluster.pids[runner], signal.SIGCONT)
+        self.cluster.await_ready()
 
     def is_restored(self):
-        backup = self.folder / "backup"
-        self.node.cli("backup", "save", backup)
+        cluster, backup = self.cluster, self.folder / "backup"
+        cluster.cli("backup", "save", backup)
 
         # The backup knows nothing of these files.
-        self.node.cli("folder", "update", "inbox", "--quota-size", "1")
-        self.work([Partner.sends_data_and_marker, Partner.stages_a_batch])
-        said = self.node.restore(backup, self.node.files, self.target)
-        assert "these automations are stopped" in said and "orders" in said
-        soon(lambda: self.node.metric("flotilla_automations_stopped") == 1)
+        self.set_room(1)
+        partner = self.partners["moves"]
+        sent_before = len(partner.sent)
+        partner.sends_data_and_marker()
+        partner.stages_a_batch()
+        partner.leave()
 
-        assert json.loads(self.node.cli("automation", "run", "orders", "--dry-run"))["count"] == 5
-        self.node.cli("automation", "run", "orders")
+        said = cluster.restore(backup, cluster.files, self.target)
+        assert "these automations are stopped" in said and "moves" in said
+        soon(lambda: cluster.metric("flotilla_automations_stopped") == len(STEPS))
+
+        # Neither the halves nor the copied files count.
+        counts = [json.loads(cluster.cli("automation", "run", name))["count"] for name in STEPS]
+        assert counts == [len(partner.sent) - sent_before, 0, 0]
+
         self.work([Partner.reuses_one_name])
-        self.node.cli("automation", "update", "orders", "--enable")
-        soon(lambda: self.node.metric("flotilla_automations_stopped") == 0)
+        for name in STEPS:
+            cluster.cli("automation", "update", name, "--enable")
+        soon(lambda: cluster.metric("flotilla_automations_stopped") == 0)
+
+    def has_a_wrong_clock(self):
+        """The clock is set right while the jobs wait."""
+        for error in random.sample([-2 * DAY, 2 * DAY], 2):
+            self.cluster.shift_clock(AHEAD + error)
+            self.work([Partner.sends_data_and_marker])
+        self.cluster.shift_clock(AHEAD)
 
     def judge(self):
-        self.await_deliveries()
-        for partner in self.partners:
-            delivered = self.delivered(partner)
-            came = [content for _, content in delivered]
-            for one in partner.sent:
-                if one.content not in came:
-                    self.await_mail("orders", partner.name, "gone", one.path)
+        self.await_jobs()
+        self.consumer.take_all()
 
-            # Each folder has the finished files once, in the order in which they were sent, and nothing else.
-            expected = [(one.path.rsplit("/", 1)[0], one.content) for one in partner.sent if one.content in came]
-            assert by_folder(delivered) == by_folder(expected)
-            soon(lambda: [name for name in partner.files() if name.startswith("in/")] == [])  # noqa: B023
+        faults = []
+        for name, partner in self.partners.items():
+            gone = [call["file"] for call in self.calls(name, "gone")]
+            due = [one for one in partner.sent if not (one.is_withdrawn and f"/{one.path}" in gone)]
+            for step in STEPS[name]:
+                top = self.inbox / partner.name / step
+                got = [one for one in self.consumer.taken if one.path.is_relative_to(top)]
+                excused = [top / PurePath(path).name for path in partner.left_empty]
+                got = [one for one in got if one.content or one.path not in excused]
+                faults += [f"{name}, {step}: {fault}" for fault in faults_of(due, got, top)]
+        assert not faults, "\n".join(faults)
 
-            for one in random.sample(partner.sent, min(1, len(partner.sent))):
-                if not one.is_withdrawn:
-                    self.await_mail("orders", partner.name, "moved", f'"/{one.path}"', "folder:inbox/")
+    def judge_leftovers(self):
+        for name in ["moves", "both"]:
+            assert [path for path in self.partners[name].files() if not path.startswith("in/half")] == []
+        assert [path for path in self.inbox.rglob("*") if path.is_file()] == []
 
-    def story_of(self, partner, path):
-        return on_terminal(self.node, 250, "events", "file", partner.name, path)
+    def judge_reports(self):
+        """The calls name each place at which the consumer has found a file, and the history and a mail name one."""
+        calls = [call for name in STEPS for outcome in ["copied", "moved"] for call in self.calls(name, outcome)]
+        places = [call[field] for call in calls for field in ["copied_path", "moved_path"] if field in call]
+        assert sorted(places) == sorted(str(one.path) for one in self.consumer.taken)
+
+        gone = [call for name in STEPS for call in self.calls(name, "gone")]
+        soon(lambda: self.cluster.metric("flotilla_automation_jobs_given_up") >= len(gone))
+
+        partner, to = self.partners["moves"], address()
+        self.cluster.cli("automation", "update", "moves", "--mail", to)
+        partner.send(upload_habits.writes, "in/last.csv", partner.content())
+        place = f"folder:inbox/{partner.name}/move/last.csv"
+        assert place in self.mail.await_mail(to).get_content()
+
+        def story():
+            told = on_terminal(self.cluster, 250, "events", "file", partner.name, "/in/last.csv")
+            assert f"to {place}" in told and "deleted" not in told
+
+        soon(story)
 
 
-def by_folder(files):
-    folders = collections.defaultdict(list)
-    for folder, content in files:
-        folders[folder].append((content[:40], len(content)))
-    return folders
+def faults_of(sent, got, top):
+    """Compares the files that a partner has sent with those that the consumer has got below `top`."""
+    faults = []
+    times = {}
+    for one in sorted(got, key=lambda one: one.came_ns):
+        # A taken name gets the event's number.
+        path = re.sub(r"\.\d+(?=\.|$)", "", str("in" / one.path.relative_to(top)))
+        equal = [at for at, it in enumerate(sent) if (it.path, it.content) == (path, one.content)]
+        unmatched = [at for at in equal if at not in times]
+        if unmatched:
+            times[unmatched[0]] = one.came_ns
+        else:
+            faults.append(f"{path} came twice" if equal else f"{path} came unfinished")
+
+    faults += [f"{one.path} did not come" for at, one in enumerate(sent) if at not in times]
+
+    for earlier, later in itertools.combinations(sorted(times), 2):
+        is_below = PurePath(sent[earlier].path).is_relative_to(PurePath(sent[later].path).parent)
+        if is_below and times[later] < times[earlier]:
+            faults.append(f"{sent[later].path} overtook {sent[earlier].path}")
+    return faults
 
 
-@pytest.fixture
-def office(tmp_path):
-    office = Office(tmp_path)
-    with contextlib.contextmanager(office.node.serve)(office.settings(), nodes=1):
-        office.open()
-        yield office
-    office.mail.server.stop()
+@contextlib.contextmanager
+def open_office(folder, nodes):
+    office = Office(folder)
+    try:
+        with contextlib.contextmanager(office.cluster.serve)(office.settings(), nodes=nodes):
+            office.open()
+            yield office
+    finally:
+        office.consumer.stop()
+        office.mail.server.stop()
 
 
-@pytest.mark.timeout(400)
-@pytest.mark.parametrize("rounds", [1, pytest.param(3, marks=pytest.mark.long)])
-def test_each_finished_file_is_delivered_once_and_in_order(office, rounds):
-    troubles = [office.is_slow, office.is_full_while_retention_runs, office.is_absent, office.loses_its_node]
-    for _ in range(rounds):
-        habits = random.sample(HABITS, len(HABITS))
-        for at, trouble in enumerate(random.sample(troubles, len(troubles))):
-            trouble(habits[2 * at : 2 * at + 2] + random.sample(HABITS, 1))
-            office.await_deliveries()
+def spend_a_day(office, troubles):
+    """Each habit meets one of the troubles."""
+    habits = random.sample(HABITS, len(HABITS))
+    for at, trouble in enumerate(random.sample(troubles, len(troubles))):
+        trouble(habits[at :: len(troubles)])
+        office.await_jobs()
     office.judge()
-
-    partner = office.partners[0]
-    partner.sends_data_and_marker()
-    path = partner.sent[-1].path
-    story = soon(lambda: "moved" in (told := office.story_of(partner, f"/{path}")) and told)
-    assert f"to folder:inbox/{partner.name}/{path.removeprefix('in/')}" in story and "deleted" not in story
-
-    soon(lambda: not any(name.startswith("in/") for name in partner.files()))
-    office.is_restored()
-    office.await_deliveries()
-    for partner in office.partners:
-        expected = [(one.path.rsplit("/", 1)[0], one.content) for one in partner.sent if not one.is_withdrawn]
-        assert by_folder(office.delivered(partner)) == by_folder(expected)
-
-
-def archives_the_last_file(client, day):
-    client.mkdir(f"prices/old{day}")
-    client.rename("prices/list.csv", f"prices/old{day}/list.csv")
-    client.rename(f"prices/old{day}/list.csv", "prices/list.csv")
-
-
-def brings_the_last_file_back(client, day):
-    client.rename("prices/list.csv", "list.csv")
-    client.rename("list.csv", "prices/list.csv")
-
-
-def takes_the_file_back(client, day):
-    client.write(f"prices/{day}.csv", b"wrong")
-    client.remove(f"prices/{day}.csv")
+    office.judge_leftovers()
 
 
 @pytest.mark.timeout(400)
-def test_only_a_new_file_meets_a_deadline_and_a_wrong_clock_stops_nothing(office):
-    def at(day, hours):
-        # An event is dated when it is logged, and a session ends only after its events.
-        partner.await_logout()
-        node.shift_clock(midnight + day * DAY + hours * HOUR - time.time())
+def test_each_finished_file_is_delivered_once_and_in_order(tmp_path):
+    with open_office(tmp_path, nodes=1) as office:
+        troubles = [office.is_slow, office.is_full_while_retention_runs, office.is_absent, office.loses_its_runner]
+        spend_a_day(office, troubles)
 
-    def due(day):
-        return time.strftime("due %F 06:00", time.gmtime(midnight + day * DAY))
+        office.is_restored()
+        office.has_a_wrong_clock()
+        office.judge()
+        office.judge_reports()
 
-    def sees_a_jump():
-        node.shift_clock(AHEAD + 60 * next(minutes))
-        return node.metric("flotilla_clock_jump_seconds") > 0
 
-    # A new cluster knows its leader's clock from the first renewal on.
-    node, partner, minutes = office.node, office.partners[0], itertools.count()
-    soon(sees_a_jump)
-    midnight = (int(time.time()) + AHEAD) // DAY * DAY + DAY
-    at(0, 3)
-    client = partner.client()
-    for folder in ["prices", "archive"]:
-        client.mkdir(folder)
-    client.write("prices/list.csv", b"prices")
-    client.write("archive/new", b"seconds old")
-    filters = ["--user", partner.name, "--path", "/prices", "--due", "06:00", "--zone", "UTC", "--within", "24h"]
-    node.cli("automation", "add", "prices", "--on", "missing", *filters, "--mail", address())
-
-    # A file that is dated for day 1 by a wrong clock does not meet that day's deadline.
-    at(1, 5)
-    client = partner.client()
-    client.write("prices/misdated.csv", b"prices")
-    client.write("in/misdated.csv", b"order")
-    partner.finished("in/misdated.csv", b"order")
-    at(20, 12)
-    office.run_retention(partner)
-    assert (partner.home / "archive/new").exists()
-    office.await_mail("prices", "missing", due(20))
-    at(0, 4)
-    soon(lambda: node.get("events?kind=clock_set_back")["events"] != [])
-    soon(lambda: node.metric("flotilla_automation_deadlines_missed") == 0)
-    office.await_deliveries()
-    office.mail.mails.clear()
-
-    habits = [archives_the_last_file, brings_the_last_file_back, takes_the_file_back]
-    for day, habit in enumerate(random.sample(habits, 3), 1):
-        at(day, 4)
-        habit(partner.client(), day)
-        at(day, 6.1)
-        office.await_mail("prices", "missing", due(day))
-
-    # A file that is late for one deadline does not meet the next.
-    at(3, 6.3)
-    partner.client().write("prices/list.csv", b"new prices")
-    partner.await_logout()
-    office.await_mail("prices", "late", due(3))
-    at(4, 6.1)
-    office.await_mail("prices", "missing", due(4))
-    assert not any(due(0) in line for line in office.mailbox())
+@pytest.mark.long
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("day", range(3))
+def test_another_node_delivers_the_rest_once_and_in_order(tmp_path, day):
+    random.seed(f"{random.random()} {day}")
+    with open_office(tmp_path, nodes=3) as office:
+        stops = [office.loses_its_runner, office.loses_its_runner_later, office.has_a_frozen_runner]
+        spend_a_day(office, [*stops, office.has_a_frozen_runner, office.is_full_while_retention_runs, office.is_absent])
+        office.judge_reports()

@@ -155,17 +155,18 @@ def test_an_upload_follows_no_link_that_has_taken_its_folders_place(user):
     assert os.listdir(user.home / "other") == []
 
 
+@pytest.mark.parametrize("mode", ["w", "wx"])
 @pytest.mark.parametrize("later", [b"", b" and more"])
-def test_a_cut_after_fsync_counts_as_close_unless_a_write_came_later(user, later):
-    file = user.client().open("f", "w", 0)
+def test_a_cut_after_fsync_leaves_the_file_and_fails_the_upload(user, mode, later):
+    file = user.client().open("f", mode, 0)
     file.write(b"synced")
     fsync(file)
     file.write(later)
 
     (event,) = uploads(user)
     assert (user.home / "f").read_bytes() == b"synced" + later
-    assert event["kind"] == ("upload_failed" if later else "upload")
-    assert ("a partial file stands" in str(event)) == bool(later)
+    assert event["kind"] == "upload_failed"
+    assert "a partial file stands" in event["reason"]
 
 
 @pytest.mark.parametrize("mode", ["w", "wx"])

@@ -258,7 +258,7 @@ def test_limits_refuse_before_the_body_with_their_own_status(user_with, hook):
     for name, size, status in [("a", 1600, 507), ("a", 2001, 413), ("a.exe", 1, 403), ("ro/a", 1, 403)]:
         refusal = response_of(user.raw(f"PUT /files/{name}", f"content-length: {size}\r\nexpect: 100-continue\r\n"))
         assert (refusal.status, plan(user.basic(), name, size).status_code) == (status, status)
-        assert status != 507 or "1500" in refusal.headers["flotilla-error"]
+        assert status != 507 or "no room for 1.6 KiB more. The limit is 1.5 KiB" in refusal.headers["flotilla-error"]
     assert user.basic().put("/files/a", data=iter([b"x" * 1000] * 2)).status_code == 507
     client = user.basic()
     ok(client.put("/files/b", data=b"x" * 1000))

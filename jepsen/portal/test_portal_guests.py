@@ -244,3 +244,17 @@ def test_a_script_makes_lists_and_ends_links_and_an_admin_lists_all(user):
     assert (user.name, "For <Ann>") in [(link["username"], link["label"]) for link in everyones]
     assert [script.delete(f"{route}/{made['id']}").status_code for _ in range(2)] == [200, 404]
     assert Client(user.cluster).get(path).status_code == 404
+
+
+def test_a_relative_path_that_can_mean_two_files_is_refused(user_with):
+    user = user_with(filters={"start_directory": "/sub"})
+    script = user.script()
+    ok(script.post("/api/v2/user/files/upload?path=x.csv&mkdir_parents=true", data=b"meant"))
+    (user.home / "x.csv").write_text("other")
+
+    def share(path):
+        return script.post("/api/v2/user/shares", json={"scope": 1, "paths": [path]})
+
+    for refusal in [share("x.csv"), script.post("/api/v2/user/streamzip", json=["x.csv"])]:
+        assert (refusal.status_code, "/sub/x.csv or /x.csv" in refusal.text) == (400, True)
+    assert [share(path).json()["paths"] for path in ["sub/x.csv", "/x.csv"]] == [["/sub/x.csv"], ["/x.csv"]]

@@ -186,3 +186,10 @@ def test_a_node_without_a_quorum_asks_to_try_again(cluster, user):
         for refusal in [user.basic().put("/files/a", data=b"x"), Browser(cluster).log_in(user.name)]:
             assert (refusal.status_code, refusal.headers["retry-after"]) == (503, "2")
     soon(lambda: browser.get("/files/", headers={"accept": "*/*"}).ok)
+
+
+@pytest.mark.parametrize(("address", "start"), [("/files/a%20b", b"content"), ("/files/?zip=true", b"PK")])
+def test_a_files_address_leads_to_the_file_after_the_login(user, address, start):
+    (user.home / "a b").write_text("content")
+    answer = Browser(user.cluster).submit(address, "/login", username=user.name, password=PASSWORD)
+    assert answer.content.startswith(start)

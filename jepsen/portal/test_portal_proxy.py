@@ -1,5 +1,6 @@
 """Tests the portal behind the shipped nginx example, and what its downloads tell receipts and automations."""
 
+import contextlib
 import csv
 import os
 import socket
@@ -11,6 +12,7 @@ import pytest
 from support.automations import Automation, Receiver
 from support.cluster import MIB
 from support.ftp_clients import PASSWORD
+from support.ftp_cluster import make_certificate
 from support.portal import user, user_with  # noqa: F401
 from support.portal_cluster import Client, PortalCluster, response_of
 from support.processes import Processes, free_port, run, soon
@@ -18,22 +20,43 @@ from support.servers import ok
 
 # ruff: noqa: F811
 EXAMPLE = Path(__file__).parents[2] / "deploy/nginx/portal.conf"
-PROXY = "127.0.0.5"
+PROXY, OUTER_PROXY = "127.0.0.5", "127.0.0.6"
 DATA = os.urandom(32 * MIB)
 
 
+class ChainCluster(PortalCluster):
+    """The portal's certificate has two intermediates, as public authorities issue them."""
+
+    def section(self, node, listeners):
+        chain = self.folder / "chain.pem"
+        if node == 0:
+            self.issue(chain)
+        section = super().section(node, listeners)
+        before, portal = section.split("[portal]")
+        return before + "[portal]" + portal.replace(str(self.certificate.with_suffix("")), str(chain.with_suffix("")))
+
+    def issue(self, chain):
+        issuer, certificates = self.certificate, []
+        for file in [self.folder / "upper.pem", self.folder / "lower.pem", chain]:
+            signing = ["-CA", issuer, "-CAkey", issuer.with_suffix(".key")]
+            make_certificate(file, "-subj", f"/CN={file.stem}", *signing)
+            certificates.insert(0, file.read_text())
+            issuer = file
+        chain.write_text("".join(certificates))
+
+
 class Nginx(Processes):
-    def start(self, cluster):
+    def start(self, cluster, upstreams, source):
         self.cluster, self.port = cluster, free_port()
         site = EXAMPLE.read_text()
         for old, new in [
-            *((f"10.0.0.{node + 1}:8443", f"127.0.0.1:{port}") for node, port in enumerate(cluster.portals)),
+            *((f"10.0.0.{node + 1}:8443", f"127.0.0.1:{port}") for node, port in enumerate(upstreams)),
             ("listen 443", f"listen 127.0.0.1:{self.port}"),
             ("files.example.com", "localhost"),
             ("/etc/nginx/portal", cluster.certificate.with_suffix("")),
             ("/etc/ssl/certs/ca-certificates.crt", cluster.certificate),
             ("/var/log/nginx", self.folder),
-            ("proxy_http_version", f"proxy_bind {PROXY}; proxy_http_version"),
+            ("proxy_http_version", f"proxy_bind {source}; proxy_http_version"),
         ]:
             assert old in site
             site = site.replace(old, str(new))
@@ -62,10 +85,10 @@ class Nginx(Processes):
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    cluster = PortalCluster(tmp_path_factory.mktemp("portal"))
+    cluster = ChainCluster(tmp_path_factory.mktemp("portal"))
     cluster.receiver = Receiver()
     settings = f"""
-        portal = {{ trusted_proxies = ['{PROXY}'], proxy_header = 'x-forwarded-for' }}
+        portal = {{ trusted_proxies = ['{PROXY}', '{OUTER_PROXY}'], proxy_header = 'x-forwarded-for' }}
         sftp.penalties = {{ exempt = ['127.0.0.1', '{PROXY}'], auth_failed_seconds = 300 }}
         {cluster.receiver.section()}
     """
@@ -74,7 +97,65 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def nginx(tmp_path_factory, cluster):
-    yield from Nginx(tmp_path_factory.mktemp("nginx")).serve(cluster)
+    yield from Nginx(tmp_path_factory.mktemp("nginx")).serve(cluster, cluster.portals, PROXY)
+
+
+@pytest.fixture(scope="module")
+def outer_nginx(tmp_path_factory, cluster, nginx):
+    yield from Nginx(tmp_path_factory.mktemp("outer")).serve(cluster, [nginx.port] * 3, OUTER_PROXY)
+
+
+def test_address_rules_see_the_client_behind_two_proxies(user_with, outer_nginx):
+    denying = user_with(filters={"denied_ip": ["127.0.0.21/32"]})
+    assert outer_nginx.status("GET /files/", denying, "127.0.0.22") == 200
+    assert outer_nginx.status("GET /files/", denying, "127.0.0.21") == 401
+
+    allowing = user_with(filters={"allowed_ip": ["127.0.0.0/29", "127.0.0.23/32"]})
+    forged = f"x-forwarded-for: 127.0.0.23, {OUTER_PROXY}\r\n"
+    assert outer_nginx.status("GET /files/", allowing, "127.0.0.23") == 200
+    assert outer_nginx.status("GET /files/", allowing, "127.0.0.24", headers=forged) == 401
+
+
+def health(cluster, node):
+    with cluster.connect(node, source=PROXY) as line:
+        line.sendall(b"GET /readyz HTTP/1.1\r\nhost: portal\r\n\r\n")
+        return response_of(line).status
+
+
+def test_a_proxy_checks_a_nodes_health_without_naming_a_client(cluster):
+    soon(lambda: health(cluster, 0) == 200)
+
+
+@pytest.mark.long
+def test_nginx_passes_over_a_node_that_is_not_ready(cluster, nginx, user):
+    cluster.configure(2, f"[[storage]]\nname = 'absent'\npath = '{cluster.folder}/absent/files'\n", "x-absent")
+    try:
+        cluster.restart(2, until=lambda: soon(lambda: health(cluster, 2) == 503))
+        assert {nginx.status("GET /readyz", user, f"127.0.2.{last}") for last in range(1, 30)} == {200}
+    finally:
+        cluster.configure(2, "", "x-absent")
+        cluster.restart(2)
+
+
+def test_a_revocation_on_all_nodes_leaves_the_portal_open_for_others(user_with, nginx):
+    owner, other = user_with(), user_with()
+    link = owner.browser().share("/", "drop", max_uses="100", max_size="64 MiB")
+
+    with contextlib.ExitStack() as stack:
+        guests = []
+        while len({session["node"] for session in owner.sessions() if session.get("active_transfers")}) < 3:
+            guests.append(stack.enter_context(nginx.connect(f"127.0.1.{len(guests) + 1}")))
+            head = f"PUT {link}/{len(guests)} HTTP/1.1\r\nhost: a\r\ncontent-length: {MIB}\r\n\r\n"
+            guests[-1].sendall(head.encode() + DATA[: MIB // 2])
+            soon(lambda: sum(bool(session.get("active_transfers")) for session in owner.sessions()) == len(guests))
+
+        (made,) = ok(owner.cluster.rest("GET", f"links/{owner.name}")).json()
+        owner.cluster.cli("link", "revoke", owner.name, made["id"])
+        for guest in guests:
+            with contextlib.suppress(OSError):
+                guest.recv(1)
+
+    assert nginx.status("GET /files/", other) == 200
 
 
 def test_address_rules_and_bans_see_the_client_behind_nginx(user_with, nginx):

@@ -198,6 +198,33 @@ def test_a_removal_takes_only_what_its_question_has_counted(user):
     soon(lambda: len(user.events("kind=delete")) == 5)
 
 
+def test_the_remove_of_a_row_spares_a_version_that_came_after_its_question(user):
+    browser = fill(user)
+    address = re.findall(r'href="([^"]*)">Remove<', browser.get("/browse/").text)[-1]
+    question = browser.get(html.unescape(address))
+    ok(user.basic().put("/files/other", data=b"newer"))
+
+    again = browser.post(question.request.path_url, data=hidden_fields(question.text))
+    assert (again.status_code, stored(user)) == (409, set(FILES))
+    assert "Removed: 1 file." in browser.post(question.request.path_url, data=hidden_fields(again.text)).text
+
+
+def test_each_question_warns_of_the_links_that_end_with_a_folder(user):
+    browser = fill(user)
+    (user.home / "in/tree/empty").mkdir()
+    browser.share("/in", "folder")
+    browser.share("/in/tree", "folder")
+    drop = browser.share("/in/tree/empty", "drop", max_uses="1")
+
+    assert "also ends" not in select(browser, "remove", "a.csv").text
+    for question in [select(browser, "move", "tree"), browser.get("/browse/in/tree?do=rename")]:
+        assert "also ends <b>2 links</b>" in question.text and "right now" not in question.text
+
+    with user.cluster.connect() as guest:
+        guest.sendall(f"PUT {drop}/a HTTP/1.1\r\nhost: portal\r\ncontent-length: 2\r\n\r\nx".encode())
+        soon(lambda: "2 links</b> for guests. A guest is sending a file" in select(browser, "remove", "tree").text)
+
+
 @pytest.mark.parametrize("obstacle", ["permission", "mount"])
 def test_a_removal_that_a_rule_would_stop_removes_nothing(user_with, cluster, obstacle):
     if obstacle == "mount":
@@ -238,6 +265,16 @@ def test_the_pages_of_a_sorted_folder_hold_each_file_once(user, column, order):
 
     files.sort(key=lambda file: (file[column], file["name"]), reverse=order == "desc")
     assert seen == [file["name"] for file in files]
+
+
+def test_names_sort_by_the_value_of_their_numbers(user):
+    seeded = random.Random(os.environ.get("FLOTILLA_SEED", "1"))
+    numbers = {(seeded.randrange(20), seeded.randrange(10 ** seeded.randint(1, 30))) for _ in range(150)}
+    names = [f"{seeded.choice('rR')}-{one:0{seeded.randint(1, 3)}}.{other}.csv" for one, other in sorted(numbers)]
+    for name in names:
+        (user.home / name).touch()
+
+    assert re.findall(r'href="/files/([^"]+csv)"', user.browser().get("/browse/").text) == names
 
 
 def test_each_change_leads_back_to_the_folder_as_it_was_sorted(user):

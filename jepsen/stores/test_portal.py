@@ -59,6 +59,9 @@ def test_an_archive_opens_and_a_link_ends_with_its_folder(request, cluster, name
 
     removal = "/browse/?do=selected&with=remove&entry=aW4"  # The entry is `in`.
     ok(client.put("/files/in/b", data=b"old"))
+    once = owner.share("/in", "folder", max_uses="1")
+    assert b"old" in guest.get(once + "?zip=true").content and guest.get(once + "/b").content == b"old"
+
     question = hidden_fields(owner.get(removal).text)
     ok(client.put("/files/in/b", data=b"new"))
     assert owner.post(removal, data=question).status_code == 409

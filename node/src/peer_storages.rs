@@ -8,7 +8,7 @@ use std::time::Duration;
 use flotilla_api::clock::wall_ms;
 use flotilla_cluster::report::NodeReport;
 use flotilla_model::StorageName;
-use flotilla_model::level::STORAGE_BREAKS;
+use flotilla_model::level::UPLOAD_PROBLEMS;
 
 use crate::readiness::NodeReadiness;
 
@@ -35,8 +35,7 @@ async fn better_elsewhere(node: &NodeReadiness) -> Vec<StorageName> {
     let mut names = Vec::from_iter(unwritable.map(|storage| storage.name));
     let state = node.cluster.state();
 
-    // Nodes of an earlier level report no such problem.
-    if names.is_empty() || state.feature_level() < STORAGE_BREAKS {
+    if names.is_empty() || state.feature_level() < UPLOAD_PROBLEMS {
         return Vec::new();
     }
 

@@ -56,7 +56,7 @@ impl NodeReadiness {
 
         let mut reasons = Vec::new();
         for storage in self.core.storages() {
-            let own_problem = storage.upload_problem.filter(|_| better_elsewhere.contains(&storage.name));
+            let own_problem = if better_elsewhere.contains(&storage.name) { storage.upload_problem } else { None };
             if let Some(problem) = storage.refused.or(own_problem) {
                 reasons.push(format!("storage {}: {problem}", storage.name));
             }

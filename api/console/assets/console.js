@@ -149,6 +149,24 @@ async function send(form, button) {
   form.removeAttribute("aria-busy");
 }
 
+/**
+ * Makes a search post a link's address. Its secret would else enter this page's address, and so the logs of proxies.
+ * @param {SubmitEvent} event
+ */
+function postLinkAddress({ target: form }) {
+  if (!(form instanceof HTMLFormElement) || form.getAttribute("method") === "post") return;
+
+  const inputs = Array.from(form.querySelectorAll("input"));
+  const input = inputs.find(({ value }) => /(\/|%2f)link(\/|%2f)[a-z\d]{16}/i.test(value));
+  const logout = one('form[action$="/logout"]');
+  if (!input || !logout) return;
+
+  input.name = "link";
+  form.append(...all("input", logout).map((token) => token.cloneNode()));
+  form.setAttribute("method", "post");
+  form.setAttribute("action", String(logout.getAttribute("action")).replace(/logout$/, "history/link"));
+}
+
 /** @param {FormData} data @returns {RequestInit} */
 function requestFor(data) {
   const fields = new URLSearchParams();
@@ -306,6 +324,7 @@ function start() {
   connect();
 }
 
+document.addEventListener("submit", postLinkAddress);
 document.addEventListener("submit", onSubmit);
 document.addEventListener("input", onInput);
 document.addEventListener("click", onClick);

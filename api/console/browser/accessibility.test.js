@@ -47,6 +47,7 @@ const PAGES = [
   ["logins-address", "logins?address=127.0.0.1", HOSTILE.client],
   ["history", "history", "helpdesk"],
   ["history-file", "history/file?user=lab-results&path=/batch.hl7", "batch.tmp"],
+  ["history-link", "history/link", "Paste a link"],
   ["history-user", "history/user?user=acme-logistics&time=now", "5 GiB"],
   ["history-totals", "history/totals", "media-archive"],
   ["background", "background", "print-shop", "lab-results", "invoices.zip"],

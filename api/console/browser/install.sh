@@ -8,6 +8,7 @@ need=()
 for pair in "${CHROMIUM:-$shell}:$shell" haproxy:haproxy sftp:openssh-client node:nodejs npm:npm; do
   command -v "${pair%:*}" >/dev/null || need+=("${pair##*:}")
 done
+[ "${BROWSER:-}" != firefox ] || command -v firefox-esr >/dev/null || need+=(firefox-esr)
 [ -n "$(fc-list Inter 2>/dev/null)" ] || need+=(fontconfig fonts-inter)
 if [ ${#need[@]} -gt 0 ]; then
   echo "installing for the browser tests: ${need[*]}"

@@ -1,58 +1,17 @@
-// The portal in Chromium, through HAProxy and TLS: every page, uploads, and a node that dies during one.
+// The portal's pages in Chromium, through HAProxy and TLS.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { createHash, randomBytes } from "node:crypto";
-import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
-import { after, before, test } from "node:test";
+import { randomBytes } from "node:crypto";
+import { readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
 import { audit } from "./support/audit.js";
-import { BALANCER_SETTINGS, Balancer, PORTAL_SETTINGS } from "./support/balancer.js";
 import { button, field, launch, link, logIn, openTab, see } from "./support/browser.js";
-import { Cluster, PASSWORD } from "./support/cluster.js";
-import { until } from "./support/system.js";
+import { PASSWORD } from "./support/cluster.js";
+import { file, sha256, startPortal } from "./support/portal.js";
 
-/** @typedef {import("./support/browser.js").Page} Page */
-
-const cluster = new Cluster("portal");
-const balancer = new Balancer();
 const browser = await launch();
-before(async () => {
-  await cluster.start(3, `${BALANCER_SETTINGS}\n${PORTAL_SETTINGS}`);
-  await balancer.start(cluster);
-});
-after(() => Promise.all([browser.close(), cluster.stop()]));
-
-/** @param {Buffer} data */
-const sha256 = (data) => createHash("sha256").update(data).digest("hex");
-/** @param {string} name @param {Buffer} buffer */
-const file = (name, buffer = Buffer.from(name)) => ({ name, buffer, mimeType: "application/octet-stream" });
-/** @param {import("node:test").TestContext} t */
-const newTab = (t, options = {}) =>
-  openTab(t, browser, balancer.portal, { ignoreHTTPSErrors: true, baseURL: balancer.portal, ...options });
-
-/** @param {string[]} words */
-const list = async (...words) => JSON.parse(await cluster.command([...words, "-o", "json"]));
-/** @param {string} user */
-const untilKept = (user) =>
-  until("a part is kept", async () => (await list("upload", "list", "--user", user)).length > 0);
-
-/** Creates a user, and logs it in. @param {Page} page @param {string} name @param {string[]} options */
-async function enter(page, name, options = []) {
-  const home = `${cluster.folder}/files/${name}`;
-  await cluster.command(["user", "add", name, "--password-file", "-", "--portal", "all", ...options], PASSWORD);
-  mkdirSync(`${home}/in/invoices`, { recursive: true });
-  await logIn(page, "/browse/in", name);
-  return `${home}/in`;
-}
-
-/** @param {Page} page @param {string} path */
-async function drop(page, path) {
-  const devTools = await page.context().newCDPSession(page);
-  const data = { items: [], files: [path], dragOperationsMask: 1 };
-  for (const type of /** @type {const} */ (["dragEnter", "dragOver", "drop"])) {
-    await devTools.send("Input.dispatchDragEvent", { type, x: 300, y: 300, data });
-  }
-}
+const { cluster, balancer, newTab, enter } = startPortal("portal", browser);
 
 test("every page passes the audit, and a guest's file arrives", async (t) => {
   const [page, guest] = [await newTab(t), await newTab(t)];
@@ -89,6 +48,8 @@ test("every page passes the audit, and a guest's file arrives", async (t) => {
   await button(guest, "Open").click();
   await see(guest, "delivery-note-17-");
   await audit(guest, "portal-guest-folder");
+  const [zip] = await Promise.all([guest.waitForEvent("download"), link(guest, "Download the folder as ZIP").click()]);
+  assert.match(execFileSync("unzip", ["-t", await zip.path()], { encoding: "utf8" }), /orders-0412.csv +OK/);
   await link(guest, "invoices").click();
   await see(guest, "0 files");
   await audit(guest, "portal-guest-subfolder");
@@ -98,50 +59,6 @@ test("every page passes the audit, and a guest's file arrives", async (t) => {
     await page.goto(path);
     await audit(page, `portal${path.replace(/\W+/g, "-")}`);
   }
-});
-
-test("the page asks before it replaces a file, and takes a dropped folder", async (t) => {
-  const page = await newTab(t);
-  const folder = await enter(page, "careful");
-  writeFileSync(`${folder}/a`, "old");
-  await page.setInputFiles("#chosen", [file("a")]);
-  await see(page, "Not stored: a file of this name exists.");
-  assert.equal(readFileSync(`${folder}/a`, "utf8"), "old");
-  await button(page, "Replace").click();
-  await see(page, "1 of 1 stored");
-  assert.equal(readFileSync(`${folder}/a`, "utf8"), "a");
-
-  mkdirSync(`${cluster.folder}/tree/deep/empty`, { recursive: true });
-  writeFileSync(`${cluster.folder}/tree/deep/b`, "b");
-  await drop(page, `${cluster.folder}/tree`);
-  await see(page, "3 of 3 stored");
-  assert.equal(readFileSync(`${folder}/tree/deep/b`, "utf8"), "b");
-});
-
-test("one decision replaces or skips all files that exist", async (t) => {
-  const page = await newTab(t);
-  const folder = await enter(page, "repeater");
-  const names = ["a", "b", "c"];
-  const contents = () => names.map((name) => readFileSync(`${folder}/${name}`, "utf8"));
-  for (const name of names) writeFileSync(`${folder}/${name}`, "old");
-
-  await page.setInputFiles(
-    "#chosen",
-    [...names, "new"].map((name) => file(name)),
-  );
-  await see(page, "1 of 4 stored");
-  await audit(page, "portal-conflicts");
-  await button(page, "Skip all").click();
-  assert.equal(await page.getByText("Skipped").count(), 3);
-  assert.deepEqual(contents(), ["old", "old", "old"]);
-
-  await page.setInputFiles(
-    "#chosen",
-    names.map((name) => file(name)),
-  );
-  await button(page, "Replace all").click();
-  await see(page, "4 of 7 stored");
-  assert.deepEqual(contents(), names);
 });
 
 test("a partner sorts, downloads, moves and removes several files, and reads them on a phone", async (t) => {
@@ -185,38 +102,6 @@ test("a partner sorts, downloads, moves and removes several files, and reads the
   assert.deepEqual(readdirSync(folder), []);
 });
 
-test("a guest sends a folder, and two photos of one name", async (t) => {
-  const [page, guest] = [await newTab(t), await newTab(t)];
-  const folder = await enter(page, "collector");
-  await link(page, "Ask for files").click();
-  await button(page, "Create the link").click();
-  await guest.goto(await page.locator("#address").innerText());
-
-  mkdirSync(`${cluster.folder}/scans/empty`, { recursive: true });
-  writeFileSync(`${cluster.folder}/scans/a.pdf`, "a");
-  await drop(guest, `${cluster.folder}/scans`);
-  await see(guest, "2 of 2 stored");
-  await guest.setInputFiles(
-    "#chosen",
-    ["one", "two"].map((text) => file("image.jpg", Buffer.from(text))),
-  );
-  await see(guest, "4 of 4 stored");
-  await guest.evaluate(() => {
-    window.confirm = (question) => {
-      document.body.append(question ?? "");
-      return false;
-    };
-  });
-  await guest.setInputFiles(
-    "#chosen",
-    Array.from("abcdefgh", (name) => file(name)),
-  );
-  await see(guest, "This link takes 7 more, and you have chosen 8.");
-
-  const found = readdirSync(folder, { recursive: true }).map((path) => String(path).replace(/-\w{12}/, ""));
-  assert.deepEqual(found.sort(), ["image (2).jpg", "image.jpg", "invoices", "scans", "scans/a.pdf", "scans/empty"]);
-});
-
 test("a partner is guided through its first password and its codes", async (t) => {
   const page = await newTab(t);
   await enter(page, "newcomer");
@@ -231,6 +116,32 @@ test("a partner is guided through its first password and its codes", async (t) =
   await page.waitForURL(/login/);
 });
 
+test("the console's search bar finds why a link fails, and no address gets the secret", async (t) => {
+  const [page, guest] = [await newTab(t), await newTab(t)];
+  const folder = await enter(page, "seller");
+  writeFileSync(`${folder}/offer.pdf`, "first");
+  await page.goto("/share/in/offer.pdf?kind=file");
+  await field(page, "Label").fill("Offer for Acme");
+  await button(page, "Create the link").click();
+  const address = await page.locator("#address").innerText();
+  writeFileSync(`${folder}/offer.pdf`, "the second");
+  await guest.goto(address);
+  await see(guest, "This link does not work");
+
+  await cluster.addAdmin();
+  const desk = await openTab(t, browser, balancer.origin, { ignoreHTTPSErrors: true });
+  await logIn(desk, "users");
+  /** @type {string[]} */
+  const requested = [];
+  desk.on("request", (request) => requested.push(request.url()));
+  await field(desk, "Search").fill(address);
+  await desk.keyboard.press("Enter");
+
+  await see(desk, "Its file was replaced or changed.");
+  await audit(desk, "history-link-refused");
+  assert(!requested.join(" ").includes(address.slice(-26)));
+});
+
 test("the forms work without the script", async (t) => {
   const page = await newTab(t, { javaScriptEnabled: false });
   const folder = await enter(page, "plain");
@@ -243,38 +154,4 @@ test("the forms work without the script", async (t) => {
   await button(page, "Rename").click();
   await see(page, "It is renamed.");
   assert.equal(readFileSync(`${folder}/c`, "utf8"), "a");
-});
-
-test("a part of other content is not continued, though name, size and time are the same", async (t) => {
-  const [page, data, local] = [await newTab(t), randomBytes(64 << 20), `${cluster.folder}/build.bin`];
-  const folder = await enter(page, "builder", ["--upload-bandwidth", "10MiB"]);
-  const choose = () => {
-    writeFileSync(local, data);
-    utimesSync(local, 1e9, 1e9);
-    return page.setInputFiles("#chosen", local);
-  };
-  await choose();
-  await untilKept("builder");
-  await button(page, "Cancel").click();
-  await see(page, "Cancelled");
-  data[0] ^= 1;
-  await choose();
-  await see(page, sha256(data));
-  assert.equal(sha256(readFileSync(`${folder}/build.bin`)), sha256(data));
-});
-
-test("an upload outlives another page and its node, and ends with the right SHA-256", async (t) => {
-  const [page, data] = [await newTab(t), randomBytes(40 << 20)];
-  const folder = await enter(page, "unlucky", ["--max-sessions", "1", "--upload-bandwidth", "4MiB"]);
-  writeFileSync(`${cluster.folder}/scans.tar`, data);
-  await page.setInputFiles("#chosen", `${cluster.folder}/scans.tar`);
-  await untilKept("unlucky");
-  await link(page, "invoices").click();
-  await see(page, "0 files");
-  await audit(page, "portal-uploading");
-  const sessions = await list("session", "list", "--user", "unlucky");
-  cluster.nodes[Number.parseInt(sessions[0].id, 10) - 1].child.process.kill("SIGKILL");
-  await see(page, "Resumed at");
-  await see(page, sha256(data));
-  assert.equal(sha256(readFileSync(`${folder}/scans.tar`)), sha256(data));
 });

@@ -42,6 +42,7 @@ impl GrpcAdapter {
         let v1::ChangeActionsRequest { ids, all, request_id: id } = request.into_inner();
         let changed =
             self.service.change_actions(&caller, request_id(&id)?, change, ActionSelection { ids, all }).await?;
-        Ok(answer(changed.index, v1::ChangeActionsResponse { result: Some(result(&changed)) }))
+        let unchanged = changed.has_changed_nothing();
+        Ok(answer(changed.index, v1::ChangeActionsResponse { result: Some(result(&changed)), unchanged }))
     }
 }

@@ -18,7 +18,8 @@ const LIST: &str = "automations";
 type Answer<T = v1::ChangeAutomationResponse> = Result<Response<T>, Status>;
 
 fn changed(change: &AppliedChange) -> Answer {
-    Ok(answer(change.index, v1::ChangeAutomationResponse { result: Some(result(change)) }))
+    let unchanged = change.has_changed_nothing();
+    Ok(answer(change.index, v1::ChangeAutomationResponse { result: Some(result(change)), unchanged }))
 }
 
 #[flotilla_macros::async_impl]

@@ -16,6 +16,7 @@ use crate::service::records::dry_run::{AccessAnswer, AccessQuestion, Finding};
 use crate::service::records::filesystem::WithSecret;
 use crate::service::records::input::UserInput;
 use crate::service::records::nested_fields::MaskedUpdate;
+use crate::service::records::password_resets::PasswordReset;
 use crate::service::records::presets::Preset;
 use crate::service::records::preview::flaws_of_user;
 use crate::service::records::rule_input::folder_name;
@@ -129,9 +130,10 @@ impl Users for GrpcAdapter {
         let caller = caller(&request)?;
         let request = request.into_inner();
         let id = request_id(&request.request_id)?;
-        let kind = password_kind(request.password_kind)?;
+        let password_kind = password_kind(request.password_kind)?;
+        let reset = PasswordReset { password: request.password, password_kind, temporary: request.temporary };
 
-        let changed = self.service.reset_password(&caller, id, &request.username, request.password, kind).await?;
+        let changed = self.service.reset_password(&caller, id, &request.username, reset).await?;
         Ok(answer(changed.index, v1::ResetPasswordResponse { result: Some(result(&changed)) }))
     }
 

@@ -30,9 +30,10 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("file_found", "The file {path} of {user} was found for an automation"),
     ("clock_set_back", "The leader's clock was set back"),
     ("automation_resent", "{actor} queued the given-up jobs of {object} again"),
-    ("automation_dismissed", "{actor} dismissed the given-up jobs of {object}"),
-    ("link_created", "{user} made the link {name} for {path}"),
-    ("link_revoked", "{actor} ended the link {name} of {user}"),
+    ("automation_dismissed", "{actor} dismissed jobs of the automation {object}"),
+    ("link_created", "{user} made the link {object} for {path}"),
+    ("link_refused", "A guest could not use the link {object} of {user}"),
+    ("link_revoked", "{actor} revoked the link {object} of {user}"),
     ("upload_removed", "{actor} removed the interrupted upload {name} of {user}, with {size}"),
     ("transfer_usage_set", "{actor} set the transfer counters of {user}"),
     ("retention_requested", "{actor} asked for a retention run of {user}"),
@@ -94,6 +95,9 @@ const VERBS: [(&str, &str, &str); 10] = [
 pub fn template(kind: &str, outcome: &str) -> &'static str {
     if kind == "automation_fired" && outcome == Outcome::Moved.word() {
         return "The automation {object} moved {path} of {user} to {moved_to}";
+    }
+    if kind == "automation_fired" && outcome == Outcome::Copied.word() {
+        return "The automation {object} copied {path} of {user} to {copied_to}";
     }
     match (TEMPLATES.iter().find(|(known, _)| *known == kind), kind.rsplit('_').next()) {
         (Some((_, template)), _) => template,

@@ -64,6 +64,8 @@ pub(super) async fn list(
     Ok(JsonResponse::at(page.log_index, PageShown { actions: page.actions, next_after: page.next_after.unwrap_or(0) }))
 }
 
+const NOTHING_GIVEN_UP: &str = "No action is given up, so nothing has changed";
+
 pub(super) async fn resend(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
@@ -71,7 +73,8 @@ pub(super) async fn resend(
     JsonBody(SelectionBody { ids, all }): JsonBody<SelectionBody>,
 ) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
     let (id, selection) = (id_header.request_id, ActionSelection { ids, all });
-    Ok(done(&service.change_actions(&caller, id, ActionChange::Resend, selection).await?, "Actions queued"))
+    let changed = service.change_actions(&caller, id, ActionChange::Resend, selection).await?;
+    Ok(done(&changed, if changed.has_changed_nothing() { NOTHING_GIVEN_UP } else { "Actions queued" }))
 }
 
 pub(super) async fn dismiss(
@@ -81,5 +84,6 @@ pub(super) async fn dismiss(
     JsonBody(SelectionBody { ids, all }): JsonBody<SelectionBody>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
     let (id, selection) = (id_header.request_id, ActionSelection { ids, all });
-    Ok(done(&service.change_actions(&caller, id, ActionChange::Dismiss, selection).await?, "Actions dismissed"))
+    let changed = service.change_actions(&caller, id, ActionChange::Dismiss, selection).await?;
+    Ok(done(&changed, if changed.has_changed_nothing() { NOTHING_GIVEN_UP } else { "Actions dismissed" }))
 }

@@ -62,8 +62,9 @@ impl AutomationBody {
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "JobSelection")]
 pub(super) struct SelectionBody {
-    /// If one of them is not given up, the request fails and changes nothing.
+    /// Given-up jobs. A dismissal also takes waiting ones. Any other number fails the request, and nothing changes.
     jobs: Vec<u64>,
+    /// Selects all given-up jobs.
     all: bool,
 }
 
@@ -165,6 +166,8 @@ pub(super) async fn run(
     Ok(JsonResponse::at(index, run))
 }
 
+const NOTHING_GIVEN_UP: &str = "No job is given up, so nothing has changed";
+
 pub(super) async fn resend(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
@@ -173,7 +176,8 @@ pub(super) async fn resend(
     JsonBody(SelectionBody { jobs: ids, all }): JsonBody<SelectionBody>,
 ) -> Answer<Message, 202> {
     let (change, selection) = ((name.as_str(), ActionChange::Resend), ActionSelection { ids, all });
-    Ok(done(&service.change_automation_jobs(&caller, id_header.request_id, change, selection).await?, "Jobs queued"))
+    let changed = service.change_automation_jobs(&caller, id_header.request_id, change, selection).await?;
+    Ok(done(&changed, if changed.has_changed_nothing() { NOTHING_GIVEN_UP } else { "Jobs queued" }))
 }
 
 pub(super) async fn dismiss(
@@ -184,7 +188,8 @@ pub(super) async fn dismiss(
     JsonBody(SelectionBody { jobs: ids, all }): JsonBody<SelectionBody>,
 ) -> Answer {
     let (change, selection) = ((name.as_str(), ActionChange::Dismiss), ActionSelection { ids, all });
-    Ok(done(&service.change_automation_jobs(&caller, id_header.request_id, change, selection).await?, "Jobs dismissed"))
+    let changed = service.change_automation_jobs(&caller, id_header.request_id, change, selection).await?;
+    Ok(done(&changed, if changed.has_changed_nothing() { NOTHING_GIVEN_UP } else { "Jobs dismissed" }))
 }
 
 pub(super) async fn expected_files(

@@ -216,7 +216,7 @@ const ABOUT: &str = "Records have SFTPGo's names and shapes where the concept is
 fn permission(verb: access::Verb) -> String {
     match verb.permission() {
         Some("*") => "Permission: * (all).".to_owned(),
-        Some(name) if verb == access::Verb::ResetPassword => format!("Permission: {name}. edit_users includes it."),
+        Some(name) if verb.is_part_of_editing() => format!("Permission: {name}. edit_users includes it."),
         Some(name) => format!("Permission: {name}."),
         None if verb == access::Verb::Login => "An admin's name and password.".to_owned(),
         None => "Any valid token.".to_owned(),

@@ -19,9 +19,9 @@ use crate::service::records::filesystem::{WithSecret, drop_absent_secrets};
 use crate::service::records::input::UserInput;
 use crate::service::records::kept_credentials;
 use crate::service::records::omitted::OmittedFields;
+use crate::service::records::password_resets::PasswordReset;
 use crate::service::records::presets::Preset;
 use crate::service::records::users::{CreatedUser, UserFilter};
-use crate::service::request::checks::PasswordKind;
 use crate::service::{Caller, Service};
 
 /// Builds a user's response body, including its quota usage and activity.
@@ -162,16 +162,6 @@ pub(super) async fn delete(
     Ok(done(&changed, "User deleted"))
 }
 
-/// A user's new password.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct PasswordReset {
-    password: String,
-    /// Whether `password` is `clear` text or a `hash`. The default, `auto`, detects it.
-    #[serde(default)]
-    password_kind: PasswordKind,
-}
-
 impl FromJsonBody for PasswordReset {
     fn from_json(body: serde_json::Value) -> Result<Self, ApiError> {
         deserialize_body(body)
@@ -185,8 +175,7 @@ pub(super) async fn reset_password(
     Path(username): Path<String>,
     JsonBody(body): JsonBody<PasswordReset>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    let PasswordReset { password, password_kind } = body;
-    let changed = service.reset_password(&caller, id_header.request_id, &username, password, password_kind).await?;
+    let changed = service.reset_password(&caller, id_header.request_id, &username, body).await?;
     Ok(done(&changed, "Password updated"))
 }
 

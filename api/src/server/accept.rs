@@ -81,7 +81,8 @@ impl HttpListener {
             let (header, permit, stop) = (self.proxies.header_from(peer.ip()), Arc::new(permit), stop.clone());
             let skips_header = self.may_send_header.as_ref().is_some_and(|check| check(peer.ip()));
             let is_http_proxy = header == Some(AddressHeader::XForwardedFor);
-            let client = Client { address: peer, scheme: Scheme::HTTP, certificate: None, is_http_proxy };
+            let http_proxies = is_http_proxy.then(|| Arc::new(self.proxies.clone()));
+            let client = Client { address: peer, scheme: Scheme::HTTP, certificate: None, http_proxies };
             let conn_service = ConnectionService { router, client, permit: Arc::clone(&permit) };
             tokio::spawn(async move {
                 let ended = tokio::select! {

@@ -1,9 +1,10 @@
 //! Adds the client's address, scheme and certificate name to each request, as extensions.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use axum::extract::ConnectInfo;
-use flotilla_net::trusted_proxies::{forwarded_address, forwarded_scheme};
+use flotilla_net::trusted_proxies::{TrustedProxies, forwarded_scheme};
 use http::Request;
 use http::header::{HOST, ORIGIN};
 use http::uri::{Authority, Scheme};
@@ -21,21 +22,23 @@ pub(super) struct Client {
     pub address: SocketAddr,
     pub scheme: Scheme,
     pub certificate: Option<CertificateName>,
-    /// Whether this is a trusted proxy that names a client in each request.
-    pub is_http_proxy: bool,
+    /// The trusted proxies, if this is one of them and names a client in each request.
+    pub http_proxies: Option<Arc<TrustedProxies>>,
 }
 
 impl Client {
     /// Adds the extensions to `request`. Fails if an HTTP proxy names no client.
     pub(super) fn annotate<B>(mut self, request: &mut Request<B>) -> Result<(), ApiError> {
-        if self.is_http_proxy && !HEALTH_CHECKS.contains(&request.uri().path()) {
-            self.address = forwarded_address(request.headers()).ok_or_else(|| {
+        if let Some(proxies) = &self.http_proxies
+            && !HEALTH_CHECKS.contains(&request.uri().path())
+        {
+            self.address = proxies.forwarded_address(request.headers()).ok_or_else(|| {
                 ApiError::invalid("X-Forwarded-For: a proxy in admin.trusted_proxies must send its client's address")
             })?;
             self.scheme = forwarded_scheme(request.headers()).unwrap_or(self.scheme);
         }
         // A proxy's certificate says nothing about its clients, and a browser presents one for any page that asks.
-        if let Some(name) = self.certificate.filter(|_| !self.is_http_proxy && !is_cross_origin(request)) {
+        if let Some(name) = self.certificate.filter(|_| self.http_proxies.is_none() && !is_cross_origin(request)) {
             request.extensions_mut().insert(name);
         }
         request.extensions_mut().insert(ConnectInfo(self.address));
@@ -63,7 +66,8 @@ mod tests {
         let mut request =
             headers.iter().fold(request, |all, (name, value)| all.header(*name, *value)).body(()).unwrap();
         let (address, certificate) = (([127, 0, 0, 1], 9).into(), Some(CertificateName("ann".into())));
-        Client { address, scheme: Scheme::HTTP, certificate, is_http_proxy }.annotate(&mut request).ok()?;
+        let http_proxies = is_http_proxy.then(Arc::default);
+        Client { address, scheme: Scheme::HTTP, certificate, http_proxies }.annotate(&mut request).ok()?;
         Some(request.into_parts().0.extensions)
     }
 

@@ -16,6 +16,7 @@ pub(crate) mod login_methods;
 pub mod mounts;
 pub(crate) mod nested_fields;
 pub mod omitted;
+pub mod password_resets;
 pub mod presets;
 pub mod preview;
 pub(super) mod reach;

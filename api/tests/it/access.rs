@@ -80,7 +80,7 @@ pub fn with_history(held: &str) -> Vec<&str> {
 
 pub fn may(held: &str, verb: Verb) -> bool {
     verb.permission().is_none_or(|needed| held == "*" || with_history(held).contains(&needed))
-        || (held, verb) == ("edit_users", Verb::ResetPassword)
+        || (held == "edit_users" && matches!(verb, Verb::ResetPassword | Verb::SetUserSetup | Verb::RevokeLink))
 }
 
 #[tokio::test]

@@ -2,11 +2,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use flotilla_model::command::LinkEvent;
 use flotilla_model::event::{Detail, EventKind};
 use flotilla_model::{Event, FileEvent, FileStatus, FileVerb, RecordKind, rights};
 use serde::{Deserialize, Serialize};
 
-use crate::{NamePart, Numbers, name_part, place, text};
+use crate::{LinkSelection, NamePart, Numbers, name_part, place, text};
 
 /// The operations that give an uploaded file its final name.
 const NAMING_VERBS: [FileVerb; 2] = [FileVerb::Rename, FileVerb::Hardlink];
@@ -46,6 +47,9 @@ pub struct NewerConditions {
     pub name_part: NamePart,
     /// The changes of these groups, each within a range of events. With a user, its own events match too.
     pub groups: Vec<(String, Numbers)>,
+    /// The versions that know the other conditions may lack this one, so it travels in yet another request.
+    #[serde(skip)]
+    pub links: LinkSelection,
 }
 
 /// How a file operation or a login ended.
@@ -63,7 +67,9 @@ impl Outcome {
         let (status, is_refused) = match &event.fact {
             EventKind::File(file) => (file.status, event.details.contains(&Detail::Refused)),
             EventKind::SessionOpened { .. } => (FileStatus::Ok, false),
-            EventKind::SessionRefused { .. } => (FileStatus::Failed, true),
+            EventKind::SessionRefused { .. } | EventKind::Link { event: LinkEvent::Refused { .. }, .. } => {
+                (FileStatus::Failed, true)
+            }
             _ => return false,
         };
         match self {
@@ -84,6 +90,7 @@ impl EventFilter {
             && self.outcome.is_none_or(|outcome| outcome.matches(event))
             && self.address.is_none_or(|wanted| address(event) == Some(wanted.to_canonical()))
             && self.matches_file(event)
+            && self.newer.links.matches(event)
             && (self.kinds.is_empty() || kinds(event).any(|kind| self.kinds.contains(&kind)) || self.is_arrival(event))
     }
 
@@ -146,6 +153,12 @@ impl EventFilter {
 
     fn matches_file(&self, event: &Event) -> bool {
         if !self.names_files() && self.places.is_empty() {
+            return true;
+        }
+        if self.places.is_empty() && place::further_paths(event).into_iter().any(|path| self.matches_names(path)) {
+            return true;
+        }
+        if !self.names_files() && place::of_delivery(event).any(|place| self.places.contains(&place)) {
             return true;
         }
         if let Some(path) = place::of_job(event) {

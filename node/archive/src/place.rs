@@ -1,6 +1,6 @@
 //! Names a file by its place on a storage, which is the same for all users who see the file.
 
-use flotilla_model::event::EventKind;
+use flotilla_model::event::{Detail, EventKind};
 use flotilla_model::{Event, FileEvent, Root, file_of, version_in};
 
 /// Returns `STORAGE/HOME/PATH` for a path in a user's home.
@@ -33,4 +33,43 @@ pub(crate) fn of_job(event: &Event) -> Option<&[u8]> {
         EventKind::Automation { report, .. } => version_in(&event.details).map(|_| report.path.as_slice()),
         _ => None,
     }
+}
+
+/// Returns the further paths by which a search finds an event: a guest's own path for its file, and the paths of a
+/// delivery. Events from before feature level 15 have none, so their stored index stays right.
+pub(crate) fn further_paths(event: &Event) -> Vec<&[u8]> {
+    let mut paths = Vec::<&[u8]>::new();
+    for detail in &event.details {
+        match (detail, &event.fact) {
+            (Detail::SentAs(path), _) => paths.push(path),
+            (Detail::DeliveredFrom(..), EventKind::Automation { report, .. }) => {
+                paths.extend([&report.path[..], &report.copied_to, &report.moved_to]);
+            }
+            _ => {}
+        }
+    }
+
+    paths.retain(|path| !path.is_empty());
+    paths
+}
+
+/// Returns the place from which a delivery has taken its file. A delivery is the outcome of a copy or a move.
+pub(crate) fn source_of(event: &Event) -> Option<Vec<u8>> {
+    event.details.iter().find_map(|detail| match detail {
+        Detail::DeliveredFrom(root, path) => Some(of(root, path)),
+        _ => None,
+    })
+}
+
+/// Returns the places to which a delivery has brought its file.
+pub(crate) fn targets_of(event: &Event) -> impl Iterator<Item = Vec<u8>> {
+    event.details.iter().filter_map(|detail| match detail {
+        Detail::DeliveredTo(root, path) => Some(of(root, path)),
+        _ => None,
+    })
+}
+
+/// Returns a delivery's source and targets.
+pub(crate) fn of_delivery(event: &Event) -> impl Iterator<Item = Vec<u8>> {
+    source_of(event).into_iter().chain(targets_of(event))
 }

@@ -9,7 +9,7 @@ use flotilla_model::{NodeId, codec};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use crate::{ChainedEvent, EventFilter, NewerConditions, Run, Totals};
+use crate::{ChainedEvent, EventFilter, LinkSelection, NewerConditions, Run, Totals};
 
 /// The estimated size at which a page of events ends early.
 const MAX_PAGE_BYTES: usize = 2 << 20;
@@ -64,6 +64,7 @@ pub(crate) enum Request {
     Totals(Search),
     /// A search with conditions that its filter does not encode.
     NewerEvents(Search, NewerConditions),
+    LinkEvents(Search, NewerConditions, LinkSelection),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -81,6 +82,10 @@ pub(crate) async fn ask_peer(
     timeout: Duration,
 ) -> Option<Answer> {
     let encoded = match request {
+        Request::Events(search) if !search.filter.newer.links.is_empty() => {
+            let newer = &search.filter.newer;
+            codec::encode(&Request::LinkEvents(search.clone(), newer.clone(), newer.links.clone()))
+        }
         Request::Events(search) if search.filter.newer != NewerConditions::default() => {
             codec::encode(&Request::NewerEvents(search.clone(), search.filter.newer.clone()))
         }

@@ -76,6 +76,10 @@ impl Store {
         match request {
             Request::Runs => Ok(Answer::Runs(self.runs())),
             Request::Totals(search) => self.read_range(search, |file| file.totals(search)).map(Answer::Totals),
+            Request::LinkEvents(search, newer, links) => {
+                let newer = crate::NewerConditions { links: links.clone(), ..newer.clone() };
+                self.answer(&Request::NewerEvents(search.clone(), newer))
+            }
             Request::NewerEvents(search, newer) => {
                 let filter = EventFilter { newer: newer.clone(), ..search.filter.clone() };
                 self.answer(&Request::Events(Search { filter, ..search.clone() }))

@@ -50,6 +50,8 @@ pub(crate) fn of_event(event: &Event) -> Vec<Term> {
         }
     }
     terms.extend(place::of_job(event).into_iter().flat_map(of_names));
+    terms.extend(place::further_paths(event).into_iter().flat_map(of_names));
+    terms.extend(place::of_delivery(event).map(|place| Field::Place.term(place)));
     terms.sort_unstable();
     terms.dedup();
     terms
@@ -73,6 +75,7 @@ pub(crate) fn of_filter(filter: &EventFilter) -> Vec<Vec<Term>> {
         of_flag(Field::Change, filter.changes_only),
         of_flag(Field::Failed, filter.outcome.is_some_and(|outcome| outcome != Outcome::Ok)),
         [of_text(Field::User, &filter.username), of_flag(Field::Change, !filter.newer.groups.is_empty())].concat(),
+        filter.newer.links.owners.iter().map(|owner| Field::User.term(owner.as_str())).collect(),
         filter.address.iter().map(|address| Field::Address.term(address.to_canonical().to_string())).collect(),
         place::names(filter.path.as_bytes()).take(INDEXED_DEPTH).last().map(of_name).unwrap_or_default(),
         of_text(Field::Role, &filter.role),

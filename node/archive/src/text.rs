@@ -33,6 +33,9 @@ impl EventText {
                 Detail::Role(_) | Detail::Version(_) | Detail::FoundFor(_) | Detail::Partial => {}
                 Detail::Skipped | Detail::Resumed | Detail::Sent(_) | Detail::FileSize(_) => {}
                 Detail::MovedTo(target) => text.add("moved_to", &path(target)),
+                Detail::DeliveredFrom(..) | Detail::DeliveredTo(..) => {}
+                Detail::SentAs(own) => text.add("sent_as", &path(own)),
+                Detail::Label(label) => text.add("label", label),
                 Detail::Method(method) => text.add("method", method),
                 Detail::Protocol(stored) => {
                     let StoredProtocol { name, tls, link } = StoredProtocol::parse(stored);
@@ -252,6 +255,12 @@ impl EventText {
                 event_text("file_found", "automation", &name, details)
             }
             ClockSetBack { by_ms } => event_text("clock_set_back", "cluster", &"", vec![("by_ms", by_ms.to_string())]),
+            Link { username, id, event: LinkEvent::Refused { reason } } => event_text(
+                "link_refused",
+                "link",
+                id,
+                vec![("username", username.to_string()), ("reason", reason.clone())],
+            ),
             Link { username, id, event: LinkEvent::Revoked } => {
                 event_text("link_revoked", "link", id, vec![("username", username.to_string())])
             }

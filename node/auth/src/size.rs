@@ -1,11 +1,12 @@
 //! Parses and formats sizes and rates, with binary or decimal units.
 
+pub use flotilla_model::size::display;
+
 use crate::number::{MIN_BARE_BYTES, ungrouped};
 use crate::text::check_length;
 
 /// The divisor of a rate with a unit. Limits count 1,000 bytes, but released commands must store the same numbers.
 const KILOBYTE: u64 = 1024;
-const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
 
 /// A value, with a warning that states its meaning if the text could have meant something else.
 #[derive(Debug, PartialEq, Eq)]
@@ -80,19 +81,6 @@ fn multiply(text: &str, number: &str, factor: u64) -> Result<Reading, String> {
     let part = u128::from(part) * u128::from(factor) / 10u128.pow(digits);
     let bytes = u128::from(whole) * u128::from(factor) + part;
     Ok(Reading { value: u64::try_from(bytes).map_err(|_| format!("{} is more than 2^64 bytes", text.trim()))?, doubt })
-}
-
-/// Formats a size in the largest binary unit that fits, with one decimal place unless it is whole.
-pub fn display(bytes: u64) -> String {
-    let power = bytes.checked_ilog2().unwrap_or(0) / 10;
-    let Some(unit) = (power as usize).checked_sub(1).map(|unit| UNITS[unit.min(UNITS.len() - 1)]) else {
-        return format!("{bytes} B");
-    };
-    let one = KILOBYTE.pow(power.min(UNITS.len() as u32));
-    match bytes % one {
-        0 => format!("{} {unit}", bytes / one),
-        _ => format!("{:.1} {unit}", bytes as f64 / one as f64),
-    }
 }
 
 fn factor(unit: &str) -> Option<u64> {

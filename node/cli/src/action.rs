@@ -49,6 +49,9 @@ pub(super) async fn run(client: &Client, command: ActionCommand) -> Result<Outpu
         ActionCommand::Dismiss(chosen) => ("dismissed", client.actions().dismiss_actions(request(chosen)).await),
     };
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
+    if answer.unchanged {
+        return Ok(Output::changed("no hook call is given up, so nothing has changed", answer.result));
+    }
     Ok(Output::changed(&format!("the hook calls are {what}"), answer.result))
 }
 

@@ -56,7 +56,7 @@ pub enum AutomationCommand {
     /// Queues given-up jobs again.
     #[command(override_usage = "flotilla automation resend [OPTIONS] <NAME> <JOB...|--all>")]
     Resend(JobSelection),
-    /// Forgets given-up jobs. Their events stay in the history.
+    /// Ends stuck, waiting or given-up jobs for good, so that later ones go on. Their files and events stay.
     #[command(override_usage = "flotilla automation dismiss [OPTIONS] <NAME> <JOB...|--all>")]
     Dismiss(JobSelection),
 }
@@ -79,10 +79,10 @@ pub struct Change {
 #[command(group = clap::ArgGroup::new("which").required(true).args(["jobs", "all"]))]
 pub struct JobSelection {
     name: String,
-    /// Numbers of given-up jobs, as shown by `show`.
+    /// Numbers of jobs, as shown by `show`.
     #[arg(value_name = "JOB")]
     jobs: Vec<u64>,
-    /// Selects all given-up jobs.
+    /// Selects all given-up jobs, and none that is stuck or waiting.
     #[arg(long)]
     all: bool,
 }
@@ -135,7 +135,10 @@ pub(super) async fn run(client: &Client, command: AutomationCommand) -> Result<O
             ("the jobs are dismissed", service.dismiss_automation_jobs(selected(jobs)).await)
         }
     };
-    Ok(Output::changed(what, answer.map_err(|status| CliError::of_change(status, &request_id))?.into_inner().result))
+
+    let answer = answer.map_err(|status| CliError::of_change(status, &request_id))?.into_inner();
+    let what = if answer.unchanged { "no job is given up, so nothing has changed" } else { what };
+    Ok(Output::changed(what, answer.result))
 }
 
 async fn put(client: &Client, change: Change, stored: Option<v1::Automation>) -> Result<Output, CliError> {

@@ -116,6 +116,9 @@ pub enum UserCommand {
         /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
+        /// The user must change the password in the portal within 7 days. It opens nothing else.
+        #[arg(long, conflicts_with = "no_password")]
+        temporary: bool,
     },
     /// Manages a user's public keys.
     #[command(subcommand)]
@@ -238,7 +241,10 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
             }
             remove(client, request).await
         }
-        UserCommand::Passwd { username, password, password_kind } => {
+        UserCommand::Passwd { username, password, password_kind, temporary: true } => {
+            setup::give_temporary_password(client, username, password, password_kind).await
+        }
+        UserCommand::Passwd { username, password, password_kind, temporary: false } => {
             passwd(client, &username, password, password_kind).await
         }
         UserCommand::Setup(arguments) => setup::run(client, arguments).await,
@@ -272,6 +278,7 @@ async fn passwd(
             password,
             password_kind: kind.wire(),
             request_id: request.request_id,
+            temporary: false,
         };
         match client.users().reset_password(reset).await {
             Err(status) if status.code() == tonic::Code::Unimplemented => {}

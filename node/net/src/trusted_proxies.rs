@@ -30,13 +30,34 @@ pub enum AddressHeader {
 impl TrustedProxies {
     /// Returns the header that `peer` must send, or `None` if it is not a trusted proxy.
     pub fn header_from(&self, peer: IpAddr) -> Option<AddressHeader> {
-        self.addresses.iter().any(|range| range.contains(peer)).then_some(self.header)
+        self.contains(peer).then_some(self.header)
+    }
+
+    /// Parses the client's address from `X-Forwarded-For`. The port is 0 unless the proxy sends one.
+    ///
+    /// Each proxy appends the address of its peer. So the client is the last entry that is not a trusted proxy, and it
+    /// may have written all earlier ones. A request that a trusted proxy has made itself has no such entry.
+    pub fn forwarded_address(&self, headers: &HeaderMap) -> Option<SocketAddr> {
+        let mut proxy = None;
+        for line in headers.get_all("x-forwarded-for").iter().rev() {
+            for entry in line.as_bytes().rsplit(|byte| *byte == b',') {
+                let address = parse_entry(entry)?;
+                if !self.contains(address.ip()) {
+                    return Some(address);
+                }
+                proxy = Some(address);
+            }
+        }
+        proxy
+    }
+
+    fn contains(&self, address: IpAddr) -> bool {
+        self.addresses.iter().any(|range| range.contains(address))
     }
 }
 
-/// Parses the client's address from `X-Forwarded-For`. The port is 0 unless the proxy sends one.
-pub fn forwarded_address(headers: &HeaderMap) -> Option<SocketAddr> {
-    let entry = last_entry(headers, "x-forwarded-for")?;
+fn parse_entry(entry: &[u8]) -> Option<SocketAddr> {
+    let entry = str::from_utf8(entry).ok()?.trim();
     entry.parse().or_else(|_| entry.parse().map(|ip| SocketAddr::new(ip, 0))).ok()
 }
 
@@ -49,4 +70,34 @@ pub fn forwarded_scheme(headers: &HeaderMap) -> Option<Scheme> {
 /// Returns the entry that the proxy appended to a list. The client may have written all earlier ones.
 fn last_entry<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get_all(name).iter().next_back()?.to_str().ok()?.rsplit(',').next().map(str::trim)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn client_in(lines: &[&str]) -> Option<String> {
+        let addresses = vec!["10.0.0.0/24".parse().unwrap()];
+        let proxies = TrustedProxies { addresses, header: AddressHeader::XForwardedFor };
+
+        let mut headers = HeaderMap::new();
+        for line in lines {
+            headers.append("x-forwarded-for", line.parse().unwrap());
+        }
+        proxies.forwarded_address(&headers).map(|address| address.ip().to_string())
+    }
+
+    #[test]
+    fn the_client_is_the_last_entry_that_is_not_a_trusted_proxy() {
+        assert_eq!(client_in(&["192.0.2.1, 192.0.2.2, 10.0.0.1"]).unwrap(), "192.0.2.2");
+        assert_eq!(client_in(&["10.0.0.3, 192.0.2.2", "10.0.0.1:80", "::ffff:10.0.0.2"]).unwrap(), "192.0.2.2");
+        assert_eq!(client_in(&["anything, 192.0.2.2, 10.0.0.1"]).unwrap(), "192.0.2.2");
+        assert_eq!(client_in(&["10.0.0.2, 10.0.0.1"]).unwrap(), "10.0.0.2");
+    }
+
+    #[test]
+    fn a_trusted_proxy_that_names_no_address_names_no_client() {
+        assert_eq!(client_in(&["192.0.2.1, unknown, 10.0.0.1"]), None);
+        assert_eq!(client_in(&["192.0.2.1,, 10.0.0.1"]), None);
+    }
 }

@@ -6,12 +6,12 @@
  * @property {string} target The address of the folder into which it was dropped.
  * @property {string[]} names Its path below that folder.
  * @property {string} csrf
- * @property {string} [tag] A hash of the content.
+ * @property {string} sha256 The hash of the content, in hexadecimal digits. It is empty until the file is read.
  * @property {HTMLElement} row
  * @property {AbortController} cancel
  * @property {"ask" | "replace" | "skip"} ifTaken What the person wants if a file has its name.
  */
-/** @typedef {{status: number, body: string, header: (name: string) => string}} Answer */
+/** @typedef {{status: number, header: (name: string) => string}} Answer */
 
 /** An upload gives up after this time without progress. */
 const PATIENCE_MS = 60 * 60_000;
@@ -19,7 +19,7 @@ const MAX_PAUSE_MS = 10_000;
 /** A request counts as lost after this time without progress. */
 const SILENCE_MS = 120_000;
 const MAX_FILES = 10_000;
-const BLOCK_BYTES = 8 << 20;
+const CHANGED = "the file has changed or cannot be read, so choose it again";
 /** The statuses after which the same upload may succeed. 0 stands for a lost connection. */
 const PASSING = [0, 408, 429, 502, 503, 504];
 
@@ -49,7 +49,9 @@ let isRunning = false;
 let current;
 /** The uploads whose names are taken, and that wait for the person's decision. @type {Set<Item>} */
 const conflicts = new Set();
-/** The tags of the files that a guest has stored, by path. @type {Map<string, string>} */
+/** The uploads that wait for a new login. @type {Item[]} */
+const loggedOut = [];
+/** The hashes of the files that a guest has stored, by path. @type {Map<string, string>} */
 const guestsFiles = new Map();
 /** The addresses of the folders that the running uploads have made. @type {Set<string>} */
 const madeFolders = new Set();
@@ -71,6 +73,7 @@ function add(files, form) {
       target: target.replace(/\/$/, ""),
       names,
       csrf,
+      sha256: "",
       row,
       cancel: new AbortController(),
       ifTaken: /** @type {const} */ ("ask"),
@@ -128,6 +131,41 @@ function fail(item, text, retry = "") {
   Object.assign(one(".yes", item.row), { hidden: !retry, textContent: retry, onclick });
 }
 
+// A login that has ended
+
+/** Stops an upload and all that wait. @param {Item} item @param {string} verdict */
+function meetLogout(item, verdict) {
+  fail(item, `${verdict}: your login has ended.`);
+  loggedOut.push(item);
+  for (const other of waiting.splice(0)) {
+    if (other.cancel.signal.aborted) continue;
+    fail(other, "Not stored: your login has ended.");
+    loggedOut.push(other);
+  }
+
+  // During an upgrade, the page may come from an older node.
+  one(".logged-out", queue)?.removeAttribute("hidden");
+}
+
+async function repeatAfterLogin() {
+  // A new login has a new token for its requests.
+  const response = await fetch(location.href, { headers: { accept: "text/html" } }).catch(() => null);
+  const page = parse((await response?.text().catch(() => "")) ?? "");
+  const csrf = one('[name="csrf"]', page)?.getAttribute("value") ?? "";
+
+  const user = ".bar summary";
+  if (one(user, page)?.textContent !== one(user)?.textContent) {
+    alert(`First log in as ${one(user).textContent}.`);
+    return;
+  }
+
+  one(".logged-out", queue).hidden = true;
+  for (const item of loggedOut.splice(0)) {
+    item.csrf = csrf;
+    enqueue(item);
+  }
+}
+
 // Names that are taken
 
 /** Leaves an upload to the person, or skips it. @param {Item} item @param {string} verdict */
@@ -175,8 +213,9 @@ function numberName(item) {
 
 /** Says why an answer is no success. @param {Answer} answer */
 function reasonOf(answer) {
-  const reason = answer.header("flotilla-error");
-  if (reason) return decodeURIComponent(reason);
+  const reason = decodeURIComponent(answer.header("flotilla-error"));
+  if (reason === "the content does not match its digest") return CHANGED;
+  if (reason) return reason;
   if (answer.status === 413) return "a proxy before the server takes no file of this size";
   return answer.status === 0 ? "the connection was lost" : `a proxy has answered with status ${answer.status}`;
 }
@@ -188,22 +227,27 @@ async function upload(item) {
   const progress = { sent: 0, at: Date.now(), wasWhole: item.file?.size === 0 };
   // The server may have stored the file, if all of it was sent and no answer came.
   let isInDoubt = false;
+  item.sha256 = "";
   for (let pause = 250; !item.cancel.signal.aborted; pause = Math.min(pause * 2, MAX_PAUSE_MS)) {
     const wish = item.ifTaken;
     const answer = await attempt(item, progress);
     const why = reasonOf(answer);
     // The earlier request may still hold the kept part.
     const isHeld = answer.status === 409 && (answer.header("upload-offset") !== "" || why.includes("being written"));
-    if (answer.status === 201) return succeed(item, answer);
+    const sent = answer.header("upload-sent");
+    if (answer.status === 201 || sent === "stored") return succeed(item, sent === "stored");
     if (item.cancel.signal.aborted) break;
-    const isPassing = isHeld || PASSING.includes(answer.status);
-    isInDoubt ||= isPassing && progress.wasWhole;
+    // An earlier request may still be storing the file.
+    const isPassing = sent === "unconfirmed" ? pause < MAX_PAUSE_MS : isHeld || PASSING.includes(answer.status);
+    isInDoubt ||= sent === "unconfirmed" || (isPassing && progress.wasWhole);
     const verdict = isInDoubt ? "It may be stored, but that is not confirmed" : "Not stored";
-    if (answer.status === 412 && one(".guest")) return fail(item, `${verdict}: you have sent this name.`, "Keep both");
+    const hasSentName = answer.status === 412 || (sent === "unconfirmed" && !isPassing);
+    if (hasSentName && one(".guest")) return fail(item, `${verdict}: you have sent this name.`, "Keep both");
     // The person may have agreed while the request ran.
     if (answer.status === 412 && item.ifTaken === "replace" && wish !== "replace") continue;
     if (answer.status === 412) return meetConflict(item, verdict);
-    if (answer.status === 401) return fail(item, `${verdict}: your login has ended. Log in again.`);
+    if (answer.status === 401) return meetLogout(item, verdict);
+    if (why === CHANGED) return fail(item, `${verdict}: ${why}.`);
     if (!isPassing || Date.now() - progress.at > PATIENCE_MS) return fail(item, `${verdict}: ${why}.`, "Try again");
     say(item, `Trying again: ${why}.`);
     await sleep(pause);
@@ -214,32 +258,30 @@ async function upload(item) {
 /** @param {Item} item @param {{sent: number, at: number, wasWhole: boolean}} progress @returns {Promise<Answer>} */
 async function attempt(item, progress) {
   const { file, names } = item;
-  /** @param {string[]} parts */
-  const address = (parts) => [item.target, ...parts.map(encodeURIComponent)].join("/");
-  const folders = file ? names.slice(0, -1) : names;
-  if (!file || (folders.length > 0 && !madeFolders.has(address(folders)))) {
-    const made = await request(item, "PUT", `${address(folders)}/?parents=true`, {});
-    if (!file || made.status !== 201) return made;
-    madeFolders.add(address(folders));
-  }
+  if (!file) return makeFolders(item, names);
 
-  // The server then continues only a part of this very content.
-  item.tag ||= await fingerprint(item, file).catch(() => "");
-  const isReadable = await file
-    .slice(0, 1)
-    .arrayBuffer()
-    .then(Boolean, () => false);
-  if (!item.tag || !isReadable)
-    return { status: 400, body: "", header: () => "the file has changed, or cannot be read" };
+  // The server checks the whole file against the hash, and continues only a part of this very content.
+  item.sha256 ||= await hashOf(item, file, "Reading");
+  if (!item.sha256 || !(await hasLastByte(file))) return { status: 400, header: () => CHANGED };
+  const digest = btoa(item.sha256.replace(/../g, (byte) => String.fromCharCode(Number.parseInt(byte, 16))));
+  const tag = { "upload-tag": item.sha256, "repr-digest": `sha-256=:${digest}:` };
 
   // A phone gives each new photo the same name.
-  while ((guestsFiles.get(item.names.join("/")) ?? item.tag) !== item.tag) numberName(item);
+  while ((guestsFiles.get(item.names.join("/")) ?? item.sha256) !== item.sha256) numberName(item);
 
   const replaces = item.ifTaken === "replace";
-  const tag = { "upload-tag": item.tag };
-  const plan = await request(item, "HEAD", address(item.names), { ...tag, "upload-length": String(file.size) });
-  if (plan.status !== 204) return plan;
+  const plan = await request(item, "HEAD", addressOf(item, item.names), { ...tag, "upload-length": String(file.size) });
+  if (plan.header("upload-sent") === "other") {
+    numberName(item);
+    return attempt(item, progress);
+  }
+  if (plan.status !== 204 || plan.header("upload-sent") === "stored") return plan;
   if (plan.header("upload-replaces") === "true" && !replaces) return { ...plan, status: 412 };
+
+  if (names.length > 1 && !madeFolders.has(addressOf(item, names.slice(0, -1)))) {
+    const made = await makeFolders(item, names.slice(0, -1));
+    if (made.status !== 201) return made;
+  }
 
   // A part that has all bytes cannot be continued.
   const [kept, begun] = [Number(plan.header("upload-offset")), Date.now()];
@@ -253,7 +295,7 @@ async function attempt(item, progress) {
     ...(replaces ? {} : { "if-none-match": "*" }),
     ...(kept < file.size ? { "content-range": `bytes ${offset}-${file.size - 1}/${file.size}` } : {}),
   };
-  return request(item, "PUT", address(item.names), headers, file.slice(offset), (loaded) => {
+  return request(item, "PUT", addressOf(item, item.names), headers, file.slice(offset), (loaded) => {
     const [sent, rate] = [offset + loaded, (1000 * loaded) / Math.max(1, Date.now() - begun)];
     if (sent > progress.sent) Object.assign(progress, { sent, at: Date.now(), wasWhole: sent === file.size });
     one("rect", item.row).setAttribute("width", `${(100 * sent) / Math.max(1, file.size)}%`);
@@ -263,17 +305,17 @@ async function attempt(item, progress) {
   });
 }
 
-/** Hashes the hashes of a file's blocks, because browsers cannot hash a stream. @param {Item} item @param {File} file */
-async function fingerprint(item, file) {
-  /** @param {Blob} blob */
-  const hash = async (blob) => crypto.subtle.digest("SHA-256", await blob.arrayBuffer());
-  const hashes = [];
-  for (let at = 0; at < file.size; at += BLOCK_BYTES) {
-    item.cancel.signal.throwIfAborted();
-    say(item, `Reading: ${size(at)} of ${size(file.size)}`);
-    hashes.push(await hash(file.slice(at, at + BLOCK_BYTES)));
-  }
-  return btoa(String.fromCharCode(...new Uint8Array(await hash(new Blob(hashes)))));
+/** @param {Item} item @param {string[]} names */
+function addressOf(item, names) {
+  return [item.target, ...names.map(encodeURIComponent)].join("/");
+}
+
+/** @param {Item} item @param {string[]} names */
+async function makeFolders(item, names) {
+  const address = addressOf(item, names);
+  const made = await request(item, "PUT", `${address}/?parents=true`, {});
+  if (made.status === 201) madeFolders.add(address);
+  return made;
 }
 
 /**
@@ -296,25 +338,85 @@ function request(item, method, address, headers, body = null, onProgress) {
   return new Promise((resolve) => {
     xhr.onloadend = () => {
       clearTimeout(timer);
-      resolve({ status: xhr.status, body: xhr.responseText, header: (name) => xhr.getResponseHeader(name) ?? "" });
+      resolve({ status: xhr.status, header: (name) => xhr.getResponseHeader(name) ?? "" });
     };
     xhr.send(body);
     if (item.cancel.signal.aborted) xhr.abort();
   });
 }
 
-/** Shows the server's proof. @param {Item} item @param {Answer} answer */
-function succeed(item, answer) {
-  const proof = item.file && JSON.parse(answer.body);
-  item.row.className = "stored-file";
-  say(item, proof ? `${size(proof.size)} stored at ${new Date().toLocaleTimeString("en-GB")}` : "The folder is made.");
-  one(".sum span", item.row).textContent = proof?.sha256 ?? "";
-  one(".sum", item.row).hidden = !proof;
-  const left = one("#left");
-  if (!left || !proof) return;
+/** Shows what the server has checked and stored. @param {Item} item @param {boolean} isRepeat */
+async function succeed(item, isRepeat) {
+  const { file } = item;
+  if (!file) {
+    item.row.className = "stored-file";
+    say(item, "The folder is made.");
+    return;
+  }
 
-  left.textContent = String(usesLeft() - 1);
-  guestsFiles.set(item.names.join("/"), item.tag ?? "");
+  const left = one("#left");
+  if (left) guestsFiles.set(item.names.join("/"), item.sha256);
+  if (left && !isRepeat) left.textContent = String(usesLeft() - 1);
+
+  // The server cannot see a change in a part that was sent already, or beyond the end.
+  const isUnchanged = isRepeat || (await hashOf(item, file, "Checking")) === item.sha256;
+  if (!isUnchanged) {
+    const why = item.cancel.signal.aborted ? "The check for later changes is cancelled." : `Now ${CHANGED}.`;
+    fail(item, `The server holds the file as it was when its upload began. ${why}`);
+    return;
+  }
+
+  const time = isRepeat ? "before" : `at ${new Date().toLocaleTimeString("en-GB")}`;
+  item.row.className = "stored-file";
+  say(item, `${size(file.size)} stored ${time}`);
+  one(".sum span", item.row).textContent = item.sha256;
+  one(".sum", item.row).hidden = false;
+}
+
+// Reading a file
+//
+// Chromium refuses to read a file that has changed since it was chosen. Firefox reads the new content, but keeps the
+// old `size` and `lastModified`. It cuts each slice at the old size, so only a whole stream shows that a file has grown.
+
+/**
+ * The library js-sha256, which precedes this script. The browser's own hash takes no stream, and needs HTTPS.
+ * @type {{create: () => {update: (bytes: Uint8Array) => void, hex: () => string}}}
+ */
+const sha256 = Reflect.get(globalThis, "sha256");
+
+/**
+ * Returns the file's SHA-256. Returns "" if it cannot be read, has another size now, or is cancelled.
+ * @param {Item} item @param {File} file @param {string} activity
+ */
+async function hashOf(item, file, activity) {
+  const hash = sha256.create();
+  let length = 0;
+  try {
+    const reader = file.stream().getReader();
+    for (let read = await reader.read(); !read.done; read = await reader.read()) {
+      hash.update(read.value);
+      length += read.value.length;
+      say(item, `${activity}: ${size(length)} of ${size(file.size)}`);
+
+      if (item.cancel.signal.aborted || length > file.size) {
+        await reader.cancel();
+        return "";
+      }
+    }
+  } catch {
+    return "";
+  }
+  return length === file.size ? hash.hex() : "";
+}
+
+/** Firefox would wait for ever for the rest of a file that has shrunk. @param {File} file */
+async function hasLastByte(file) {
+  try {
+    const last = await file.slice(-1).arrayBuffer();
+    return last.byteLength === Math.min(1, file.size);
+  } catch {
+    return false;
+  }
 }
 
 // Dropping
@@ -357,6 +459,11 @@ async function onDrop(event) {
 
 // Pages
 
+/** @param {string} html */
+function parse(html) {
+  return new DOMParser().parseFromString(policy?.createHTML(html) ?? html, "text/html");
+}
+
 /**
  * Shows another page in this one, so that the uploads go on.
  * @param {string} address @param {{isRefresh?: boolean, body?: URLSearchParams}} options
@@ -372,7 +479,7 @@ async function load(address, { isRefresh = false, body } = {}) {
   // A refresh shows only the same folder, and only if the person is still there.
   if (isRefresh && (!html || !response?.ok || response.redirected || location.href !== address)) return;
   if (!html || !response) return alert("No answer came. The uploads go on.");
-  const page = new DOMParser().parseFromString(policy?.createHTML(html) ?? html, "text/html");
+  const page = parse(html);
   if (response.url !== location.href) history.pushState(null, "", response.url);
   if (isRefresh) {
     for (const box of all('[form="selection"]:checked')) {
@@ -395,6 +502,7 @@ async function onClick(event) {
   if (button?.hasAttribute("data-choose")) one("#chosen").click();
   if (button?.matches(".replace-all")) decideForAll("replace");
   if (button?.matches(".skip-all")) decideForAll("skip");
+  if (button?.matches(".repeat-all")) repeatAfterLogin();
   if (button?.dataset.copy) {
     const copied = navigator.clipboard.writeText(one(`#${button.dataset.copy}`).textContent ?? "");
     button.textContent = await copied.then(

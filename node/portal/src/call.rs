@@ -10,7 +10,7 @@ use flotilla_net::Peer;
 use flotilla_session::{Connection, Core};
 use futures::{Stream, TryStreamExt};
 use http::request::Parts;
-use http::{Request, StatusCode};
+use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyStream;
 use hyper::body::Incoming;
 use parking_lot::Mutex;
@@ -84,17 +84,13 @@ impl Call {
         }
     }
 
-    /// Returns whether a browser asks for a page. Java and other programs accept `text/html` by default, but only
-    /// browsers send `Sec-Fetch-Site`. Older ones ask for XHTML, but so do some programs that fetch data.
     pub fn wants_page(&self) -> bool {
-        let accepted = self.header("accept");
-        let address = self.head.uri.path();
+        wants_page(&self.head.headers, self.head.uri.path())
+    }
 
-        let is_data = address.starts_with("/files") || address == "/receipts.csv";
-        let is_old_browser =
-            accepted.contains("application/xhtml+xml") && self.header("user-agent").starts_with("Mozilla/");
-        let is_browser = !self.header("sec-fetch-site").is_empty() || is_old_browser && !is_data;
-        is_browser && accepted.contains("text/html") && !address.starts_with("/api/")
+    /// Returns whether a browser has sent the request. Old ones are recognised only by the header of the page's script.
+    pub fn is_from_browser(&self) -> bool {
+        ["sec-fetch-site", "flotilla-csrf"].iter().any(|name| self.head.headers.contains_key(*name))
     }
 
     pub fn cookies_of(&self, site: &str) -> Cookies {
@@ -150,6 +146,18 @@ impl Call {
         self.check_origin()?;
         read_fields(&self.small_body().await?)
     }
+}
+
+/// Returns whether a browser asks for a page. Java and other programs accept `text/html` by default, but only browsers
+/// send `Sec-Fetch-Site`. Older ones ask for XHTML, but so do some programs that fetch data.
+pub(crate) fn wants_page(headers: &HeaderMap, address: &str) -> bool {
+    let header = |name: &str| headers.get(name).map_or("", |value| value.to_str().unwrap_or("?"));
+    let accepted = header("accept");
+
+    let is_data = address.starts_with("/files") || address == "/receipts.csv";
+    let is_old_browser = accepted.contains("application/xhtml+xml") && header("user-agent").starts_with("Mozilla/");
+    let is_browser = !header("sec-fetch-site").is_empty() || is_old_browser && !is_data;
+    is_browser && accepted.contains("text/html") && !address.starts_with("/api/")
 }
 
 /// Refuses other encodings, because replacing their bytes would give two files the same name.

@@ -30,7 +30,7 @@ async fn run(call: &Call, turn: &Arc<Turn>, path: &VPath, is_folder: bool) -> Ou
     match call.method() {
         "GET" | "HEAD" if is_folder && call.flag("zip")? => send_zip(call, turn, path).await,
         "GET" | "HEAD" if is_folder => listing::json(call, session, path, |_| true).await,
-        "HEAD" if !call.header("upload-tag").is_empty() => Upload::planned(call, path)?.plan(session).await,
+        "HEAD" if !call.header("upload-tag").is_empty() => Upload::planned(call, path)?.plan(call, session).await,
         "HEAD" => download::describe(call, session, path).await,
         "GET" => download::open(call, turn, path).await.map(|download| download.send()),
         "PUT" if is_folder => make_folder(call, session, path).await.map(|()| StatusCode::CREATED.into_response()),

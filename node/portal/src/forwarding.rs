@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use flotilla_net::Peer;
-use flotilla_net::trusted_proxies::{AddressHeader, forwarded_address, forwarded_scheme};
+use flotilla_net::trusted_proxies::{AddressHeader, forwarded_scheme};
 use http::HeaderMap;
 use http::uri::Scheme;
 use parking_lot::Mutex;
@@ -39,7 +39,7 @@ pub(crate) fn sender_of(client: &Client, headers: &HeaderMap) -> Outcome<Sender>
     }
 
     let why = "X-Forwarded-For: a proxy in portal.trusted_proxies must send its client's address";
-    let address = forwarded_address(headers).ok_or_else(|| Failure::invalid(why))?;
+    let address = portal.config.proxies.forwarded_address(headers).ok_or_else(|| Failure::invalid(why))?;
     let has_tls = forwarded_scheme(headers).map_or(has_tls, |scheme| scheme == Scheme::HTTPS);
     Ok(Sender { peer: client.open.peer().forwarded(address), has_tls })
 }

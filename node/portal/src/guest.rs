@@ -1,8 +1,10 @@
 //! Admits the guests of links, below `/link/SECRET` (protocol rules 24.9 and 24.10).
 
+mod archive;
 mod drop;
 mod fetch;
 mod pace;
+mod repeats;
 mod uses;
 
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use flotilla_html::{Cookies, SetCookie};
 use flotilla_model::LinkKind;
 use flotilla_session::VPath;
 use flotilla_session::login::portal::{Guest, PortalRefusal, digest_of};
+use flotilla_session::rules::wall_time;
 use http::StatusCode;
 use serde_json::json;
 use subtle::ConstantTimeEq;
@@ -22,7 +25,7 @@ use subtle::ConstantTimeEq;
 pub(crate) use self::pace::Pace;
 pub(crate) use self::uses::Use;
 use crate::call::Call;
-use crate::failure::{Failure, Outcome, require};
+use crate::failure::{Failure, Outcome};
 use crate::sessions::{Key, Turn};
 use crate::{links, pages, path};
 
@@ -77,13 +80,14 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
 
     let visit = Visit::new(call, guest, secret)?;
     let link = &visit.guest.link;
+    let wants_archive = call.flag("zip")?;
     let names_file = !below.is_empty() && !below.ends_with('/');
 
     // A guest may still finish the transfer that has spent the last use.
     let may_hold_old_transfer = visit.is_known && !link.spec.options.tracks_transfers;
     let may_hold_file = may_hold_old_transfer || visit.address_holder().has_any(link);
-    let may_go_on = visit.holder().has_any(link) || names_file && may_hold_file;
-    if link.uses_left() == Some(0) && !may_go_on {
+    let may_go_on = visit.holder().has_any(link) || (names_file || wants_archive) && may_hold_file;
+    if link.uses_left() == Some(0) && !may_go_on && !visit.has_sent_any() {
         return Err(visit.spent());
     }
 
@@ -96,9 +100,9 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
         }
     }
 
-    require(!call.flag("zip")?, "a link gives no archive: fetch its files one by one")?;
     let sent = path::from_url(below)?;
     let served = match link.spec.kind {
+        _ if wants_archive => visit.serve_archive(&sent).await,
         _ if sent.is_root() => visit.serve_link().await,
         LinkKind::Drop => visit.serve_drop(&sent, !names_file).await,
         LinkKind::File { .. } | LinkKind::Folder => visit.serve_fetch(&sent, !names_file).await,
@@ -128,14 +132,35 @@ impl<'a> Visit<'a> {
         format!("{}.{}", self.id, hex::encode(digest_of(signed.as_bytes())))
     }
 
+    /// The cookie proves which downloads have spent a use, so it lasts as long as a link that limits them. Other visits
+    /// end sooner, because one that sends files can use each name only once.
     fn set_cookie(&self) -> SetCookie {
-        self.cookies.set_token(&self.token(), self.call.portal.config.login_time.as_secs())
+        let link = &self.guest.link;
+        let seconds = if link.limits_downloads() {
+            link.spec.expires.0.saturating_sub(wall_time().0).div_ceil(1_000)
+        } else {
+            self.call.portal.config.login_time.as_secs()
+        };
+        self.cookies.set_token(&self.token(), seconds)
+    }
+
+    fn record_refusal(&self, reason: &str) {
+        self.call.core().record_link_refusal(&self.call.connection, &self.guest.owner, self.guest.link.id(), reason);
+    }
+
+    /// Returns the answer of a link that has ended. Only the history gets the reason.
+    fn refuse(&self, reason: &str) -> Failure {
+        self.record_refusal(reason);
+        ended()
     }
 
     async fn check_password(&self, password: &Secret) -> Outcome<()> {
         let checked = self.call.core().check_link_password(&self.guest.link, password).await;
         checked.map_err(|why| match self.call.refused(why) {
-            wrong if wrong.status == StatusCode::UNAUTHORIZED => Failure::new(wrong.status, "the password is wrong"),
+            wrong if wrong.status == StatusCode::UNAUTHORIZED => {
+                self.record_refusal("the password was wrong");
+                Failure::new(wrong.status, "the password is wrong")
+            }
             other => other,
         })
     }
@@ -158,7 +183,7 @@ impl<'a> Visit<'a> {
         client.join(&turn);
 
         if !link.spec.options.folder.is_empty() && links::has_lost_folder(turn.session(), link).await? {
-            return Err(ended());
+            return Err(self.refuse("its folder was removed or replaced"));
         }
         Ok(turn)
     }

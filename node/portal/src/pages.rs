@@ -27,7 +27,8 @@ use crate::failure::Failure;
 use crate::path;
 
 pub(crate) static SITE: LazyLock<Site> = LazyLock::new(|| {
-    Site::new("", "portal", include_str!("../assets/portal.css"), include_str!("../assets/portal.js"))
+    let script = concat!(include_str!("../assets/js-sha256/sha256.min.js"), include_str!("../assets/portal.js"));
+    Site::new("", "portal", include_str!("../assets/portal.css"), script)
 });
 
 const SECTIONS: [(&str, &str, Icon, PortalRight); 3] = [
@@ -93,6 +94,22 @@ pub(crate) fn failure(call: &Call, failure: &Failure, has_start: bool) -> Respon
         }
     };
     with_status(Some(failure), bare(call, title, "", content))
+}
+
+/// Renders the page of a request that was not admitted, such as one from a banned address. That browser gets no styles,
+/// so the page has only text.
+pub(crate) fn turned_away(site: &str, failure: &Failure) -> Response {
+    let body = html! {
+        main #main .view {
+            div.card.narrow.form {
+                h1 { "This request is refused" }
+                p role="alert" { (ui::text(ui::sentence(&failure.text))) }
+            }
+        }
+    };
+
+    let document = SITE.document(&format!("Refused · {site}"), None, "bare", body);
+    with_status(Some(failure), Html(document).into_response())
 }
 
 /// Says how many files of a form were stored before the failure.
@@ -196,6 +213,11 @@ fn queue() -> Markup {
                 small {}
                 button.button.slim.replace-all { "Replace all" }
                 button.button.slim.skip-all { "Skip all" }
+            }
+            div.row.logged-out hidden {
+                small { "Log in again in another tab, and then come back." }
+                a.button.slim href="" target="_blank" { "Log in" }
+                button.button.slim.repeat-all { "Try all again" }
             }
             ul.list.queue {}
             template { li {

@@ -13,8 +13,15 @@ use crate::pages::{self, account, browse, links, login, receipts, setup, share};
 use crate::{conditions, files, guest, path, sftpgo};
 
 pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Response {
-    let call = match Call::new(client, request) {
+    // A proxy checks a node for itself, and so names no client.
+    if request.method().is_safe() && matches!(request.uri().path(), "/readyz" | "/healthz") {
+        return readiness(&client);
+    }
+
+    let wants_page = crate::call::wants_page(request.headers(), request.uri().path());
+    let call = match Call::new(Arc::clone(&client), request) {
         Ok(call) => call,
+        Err(failure) if wants_page => return pages::turned_away(&client.portal.config.title, &failure),
         Err(failure) => return failure.into_json(),
     };
     let mut response = route(&call).await.unwrap_or_else(|failure| explain(&call, failure));
@@ -22,6 +29,15 @@ pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Re
     // nginx would else hold a download, and serve it after a revocation.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
+}
+
+/// Gives no reasons, because everybody can reach the portal.
+fn readiness(client: &Client) -> Response {
+    if (client.portal.config.is_ready)() {
+        "ok".into_response()
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "not ready").into_response()
+    }
 }
 
 async fn route(call: &Call) -> Outcome {
@@ -92,6 +108,12 @@ fn explain(call: &Call, failure: Failure) -> Response {
         address if !is_unauthorized => pages::failure(call, &failure, !address.starts_with("/link/")),
         // A guest has no login. The link's own page asks for its password.
         address if address.starts_with("/link/") => Redirect::to(&guest::page_of(address)).into_response(),
-        address => Redirect::to(&format!("/login?next={}", path::encode(address.as_bytes()))).into_response(),
+        address => {
+            let next = match call.head.uri.query() {
+                Some(query) if call.method() == "GET" => format!("{address}?{query}"),
+                _ => address.to_owned(),
+            };
+            Redirect::to(&format!("/login?next={}", path::encode(next.as_bytes()))).into_response()
+        }
     }
 }

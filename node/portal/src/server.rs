@@ -35,6 +35,8 @@ pub struct Config {
     pub max_link_days: u32,
     /// The time that transfers get to finish after a drain has begun.
     pub drain: Duration,
+    /// Says whether a balancer may send clients to this node.
+    pub is_ready: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::response::IntoResponse;
 use flotilla_auth::Secret;
 use flotilla_session::login::portal::{PasswordLogin, TicketKind};
-use flotilla_session::{Files, VPath};
+use flotilla_session::{Files, Session, VPath};
 use http::StatusCode;
 use serde_json::{Value, json};
 
@@ -62,14 +62,39 @@ async fn send_zip(call: &Call) -> Outcome {
     require(!paths.is_empty(), "the list of paths is empty")?;
     require(!paths.iter().any(String::is_empty), "a path is empty, and the home is /")?;
 
-    let root = VPath::root();
-    let chosen = paths.iter().map(|path| path::from_field(&root, path)).collect::<Outcome<BTreeSet<_>>>()?;
-
     let turn = call.enter_as(&holder).await?;
     let session = turn.session();
+
+    let mut chosen = BTreeSet::new();
+    for path in &paths {
+        chosen.insert(path_from_home(session, path).await?);
+    }
+
+    let root = VPath::root();
     let tree =
         if chosen.contains(&root) { Tree::below(session, &root).await } else { Tree::of(session, &chosen).await };
     zip::send(call, &turn, &root, tree?).await
+}
+
+/// Reads a path of a share or an archive. As in SFTPGo, a relative one begins at the home.
+///
+/// All other routes begin at the start folder. So the path is refused if it may name something there too.
+async fn path_from_home(session: &Session, text: &str) -> Outcome<VPath> {
+    let path = path::from_field(&VPath::root(), text)?;
+    let other = path::from_field(&VPath::parse(session.start_path())?, text)?;
+    if other == path {
+        return Ok(path);
+    }
+
+    match session.lstat(&other.absolute()).await.map_err(Failure::from) {
+        Err(failure) if failure.status == StatusCode::NOT_FOUND => Ok(path),
+        Err(failure) if failure.status.is_server_error() => Err(failure),
+        _ => Err(Failure::invalid(format_args!(
+            "the path can mean {} or {}: begin it with a slash",
+            path::shown(&other.absolute()),
+            path::shown(&path.absolute()),
+        ))),
+    }
 }
 
 async fn serve_files(call: &Call, route: &str) -> Outcome {

@@ -24,36 +24,55 @@ pub(crate) struct Entry {
 }
 
 /// The entries, each folder before its content.
-#[derive(Default)]
 pub(crate) struct Tree {
     pub entries: Vec<Entry>,
+    /// The folder that the client sees as the root. A guest must not learn its path.
+    pub top: VPath,
     path_bytes: usize,
 }
 
+/// Decides whether an entry belongs to a tree.
+type Filter<'a> = &'a (dyn Fn(&VPath, FileKind) -> bool + Sync);
+
 impl Tree {
+    fn new(top: VPath) -> Tree {
+        Tree { entries: Vec::new(), top, path_bytes: 0 }
+    }
+
     /// Reads these entries with all below them. Fails if a folder cannot be listed.
     pub async fn of(session: &Session, chosen: &BTreeSet<VPath>) -> Outcome<Tree> {
-        let mut tree = Tree::default();
+        let mut tree = Tree::new(VPath::root());
         for path in chosen.iter().filter(|path| !lies_in_another(path, chosen)) {
             let stat = session.lstat(&path.absolute()).await.map_err(|error| Failure::at(path, error))?;
             tree.add(path.clone(), &stat)?;
         }
-        tree.descend(session).await
+        tree.descend(session, &|_, _| true).await
     }
 
     /// Reads all below a folder.
     pub async fn below(session: &Session, folder: &VPath) -> Outcome<Tree> {
-        let mut tree = Tree::default();
-        tree.add_content(session, folder).await?;
-        tree.descend(session).await
+        Tree::within(session, VPath::root(), folder, &|_, _| true).await
     }
 
-    async fn descend(mut self, session: &Session) -> Outcome<Tree> {
+    /// Reads the included entries below a folder, for a client who sees only `top`.
+    pub async fn within(session: &Session, top: VPath, folder: &VPath, includes: Filter<'_>) -> Outcome<Tree> {
+        let mut tree = Tree::new(top);
+        tree.add_content(session, folder, includes).await?;
+        tree.descend(session, includes).await
+    }
+
+    /// Names the entry that has failed, by the path that the client knows.
+    pub fn failure_at(&self, path: &VPath, cause: impl Into<Failure>) -> Failure {
+        let below = &path.as_bytes()[self.top.as_bytes().len()..];
+        Failure::at(&VPath::root().join(below.strip_prefix(b"/").unwrap_or(below)), cause)
+    }
+
+    async fn descend(mut self, session: &Session, includes: Filter<'_>) -> Outcome<Tree> {
         let mut next = 0;
         while let Some(entry) = self.entries.get(next) {
             next += 1;
             if entry.kind == FileKind::Directory {
-                self.add_content(session, &entry.path.clone()).await?;
+                self.add_content(session, &entry.path.clone(), includes).await?;
             }
         }
 
@@ -61,17 +80,20 @@ impl Tree {
         Ok(self)
     }
 
-    async fn add_content(&mut self, session: &Session, folder: &VPath) -> Outcome<()> {
-        let failed = |error| Failure::at(folder, error);
-        let mut listing = session.open_dir_as(&folder.absolute(), StatView::Stored).await.map_err(failed)?;
+    async fn add_content(&mut self, session: &Session, folder: &VPath, includes: Filter<'_>) -> Outcome<()> {
+        let opened = session.open_dir_as(&folder.absolute(), StatView::Stored).await;
+        let mut listing = opened.map_err(|error| self.failure_at(folder, error))?;
 
         loop {
-            let batch = listing.next(BATCH).await.map_err(failed)?;
+            let batch = listing.next(BATCH).await.map_err(|error| self.failure_at(folder, error))?;
             if batch.is_empty() {
                 return Ok(());
             }
             for entry in batch {
-                self.add(folder.join(&entry.name), &entry.stat)?;
+                let path = folder.join(&entry.name);
+                if includes(&path, entry.stat.kind) {
+                    self.add(path, &entry.stat)?;
+                }
             }
         }
     }

@@ -39,6 +39,7 @@ pub struct Core {
     pub(crate) services: Arc<Services>,
     pub(crate) verifier: Verifier,
     pub(crate) decoys: Decoys,
+    pub(crate) link_refusals: crate::login::portal::RecentRefusals,
     pub(crate) directories: std::sync::OnceLock<Vec<crate::credentials::directory::MonitoredDirectory>>,
     pub(crate) registry: Arc<Registry>,
     monitor: Arc<Monitor>,
@@ -93,6 +94,7 @@ impl Core {
         Arc::new(Core {
             verifier: Verifier::new(services.config.verifier.clone()),
             decoys: Decoys::default(),
+            link_refusals: Default::default(),
             directories: Default::default(),
             services,
             registry,

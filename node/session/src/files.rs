@@ -31,7 +31,7 @@ pub enum FileError {
     /// unreachable node (protocol rule 5.4).
     #[error("{0}")]
     QuotaExceeded(String),
-    #[error("file is larger than the {limit} bytes that are allowed")]
+    #[error("file is larger than the limit of {}", flotilla_model::size::display(*.limit))]
     FileTooLarge { limit: u64 },
     #[error("{0}")]
     Invalid(String),

@@ -181,7 +181,7 @@ impl Storages {
         let one = |state: &ArcSwap<StorageState>| {
             let state = state.load();
             let refused = state.why_refused();
-            let upload_problem = state.uploads.problem().filter(|_| refused.is_none());
+            let upload_problem = if refused.is_none() { state.uploads.problem() } else { None };
             StorageStatus { name: state.name.clone(), refused, upload_problem }
         };
         self.by_name.values().map(one).collect()
@@ -418,7 +418,7 @@ impl Storages {
         let submitted = self.cluster.submit(CommandId::Unnumbered, "storage", command, SUBMIT_DEADLINE).await;
         match submitted.map_err(|error| error.to_string())?.reply {
             Ok(_) => Ok(MarkerCheck::Again),
-            Err(refusal) => Err(format!("it waits for its marker: {refusal}")),
+            Err(refusal) => Err(format!("the cluster has not recorded it: {refusal}")),
         }
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use flotilla_api::Readiness;
 use flotilla_portal::PortalServer;
 
 use super::front_ends::FrontEnds;
@@ -20,6 +21,7 @@ pub(super) fn start(
     front_ends: &mut FrontEnds,
 ) -> Result<()> {
     let Some(portal) = config.served_portal() else { return Ok(()) };
+    let readiness = Arc::clone(&services.readiness);
     let settings = flotilla_portal::Config {
         listen: portal.listen.clone(),
         certificate: certificates.of(Section::Portal),
@@ -29,6 +31,7 @@ pub(super) fn start(
         login_time: Duration::from_secs(u64::from(portal.login_hours) * 3_600),
         max_link_days: portal.max_link_days,
         drain: config.sftp.limits()?.drain,
+        is_ready: Box::new(move || readiness.reasons().is_empty()),
     };
     let server = PortalServer::bind(settings, ssh.admission(), Arc::clone(&services.core))?;
     front_ends.spawn("portal", server.run(front_ends.drain_token()));

@@ -126,6 +126,10 @@ impl Storage for EncryptedStorage {
         self.inner.sweep(path, account, is_over, guard).await
     }
 
+    async fn sweep_hidden_copies(&self, account: u64, is_needed: IsNeededFn, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.sweep_hidden_copies(account, is_needed, guard).await
+    }
+
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()> {
         self.inner.forget(account, guard).await
     }

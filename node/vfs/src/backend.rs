@@ -90,6 +90,14 @@ impl Lookup {
     }
 }
 
+/// The result of [`Root::hidden_copy`].
+pub struct HiddenCopy {
+    /// The inode of the account's folder for deliveries.
+    pub folder: InodeName,
+    /// The copy, if it is there. Its size is the stored one.
+    pub file: Option<FileStat>,
+}
+
 /// The writers that [`Root::has_writer`] looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writers {
@@ -207,6 +215,10 @@ pub trait Storage: Send + Sync + 'static {
     /// Returns the ended epochs whose folders still hold files, for example because a power cut undid their deletion.
     /// The caller should pass these to [`Self::fence`].
     async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>>;
+    /// Deletes the account's [hidden copies](StagedUpload::hide_as) that are not needed, without freeing their quota.
+    async fn sweep_hidden_copies(&self, _account: u64, _is_needed: IsNeededFn, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
     /// Removes all staging folders of a deleted account.
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()>;
     /// Removes abandoned uploads that no fence finds. Call it only while the account has no session.
@@ -241,6 +253,11 @@ pub trait Parts: Send + Sync {
 
 /// A predicate for whether an epoch (one lease of a node) has ended, so that no more uploads begin under it.
 pub type EpochEndedFn = Box<dyn Fn(u64) -> bool + Send>;
+
+/// A predicate for whether the hidden copy of this name must stay.
+pub type IsNeededFn = Box<dyn Fn(&str) -> bool + Send>;
+
+const NO_HIDDEN_COPIES: VfsError = VfsError::Unsupported("hidden copies");
 
 /// An open root folder, which sessions may share. Path resolution never leaves it.
 #[async_trait]
@@ -372,6 +389,18 @@ pub trait Root: Send + Sync + 'static {
     async fn hard_link(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
         Err(VfsError::Unsupported("hard links"))
     }
+    /// Looks for a file that was published after [`StagedUpload::hide_as`].
+    async fn hidden_copy(&self, _name: &str, _guard: &GuardRef) -> VfsResult<HiddenCopy> {
+        Err(NO_HIDDEN_COPIES)
+    }
+    /// Gives a hidden copy the free name `to`, durably and otherwise like [`Self::rename`].
+    async fn publish_hidden_copy(&self, _name: &str, _to: &[u8], _epoch: u64, _guard: &GuardRef) -> VfsResult<()> {
+        Err(NO_HIDDEN_COPIES)
+    }
+    /// Removes a hidden copy like [`Self::remove`].
+    async fn remove_hidden_copy(&self, _name: &str, _epoch: u64, _: &GuardRef) -> VfsResult<Box<dyn CapturedFile>> {
+        Err(NO_HIDDEN_COPIES)
+    }
     /// Makes the entry at `path` durable, for a caller that cannot know whether its creator has.
     async fn sync_name(&self, _path: &[u8], _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
@@ -452,6 +481,11 @@ pub trait StagedUpload: File {
     }
     /// Changes the destination of an unfinished upload to `path`. Called when the uploading session renames the file.
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
+    /// Changes the destination to `name` in a hidden folder of the account, which no fence empties (protocol rule
+    /// 23.14). An object store has none.
+    async fn hide_as(&self, _name: &str, _guard: &GuardRef) -> VfsResult<()> {
+        Err(NO_HIDDEN_COPIES)
+    }
     /// Returns whether the directory of the upload's root has lost its path. [`Self::retarget`] then leads the upload
     /// into the directory that has the path now.
     async fn is_root_replaced(&self, _guard: &GuardRef) -> VfsResult<bool> {

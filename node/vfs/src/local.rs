@@ -12,8 +12,8 @@ use rustix::io::Errno;
 use tokio::sync::Semaphore;
 
 use crate::{
-    Capability, CountedSize, EpochEndedFn, GuardRef, Marker, NoGuard, Owner, Root, Storage, Usage, UsageInUse,
-    VfsError, VfsResult,
+    Capability, CountedSize, EpochEndedFn, GuardRef, IsNeededFn, Marker, NoGuard, Owner, Root, Storage, Usage,
+    UsageInUse, VfsError, VfsResult,
 };
 
 mod append;
@@ -22,6 +22,7 @@ mod attributes;
 mod blocking_pool;
 mod capture;
 mod current_root;
+mod deliveries;
 mod descriptor;
 mod destination;
 mod durable;
@@ -344,6 +345,11 @@ impl Storage for LocalStorage {
     async fn sweep(&self, _path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
         let guard = guard.clone();
         self.run(move |shared| fence::sweep(shared, account, &is_over, &guard)).await
+    }
+
+    async fn sweep_hidden_copies(&self, account: u64, is_needed: IsNeededFn, guard: &GuardRef) -> VfsResult<()> {
+        let guard = guard.clone();
+        self.run(move |shared| deliveries::sweep(shared, account, &is_needed, &guard)).await
     }
 
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()> {

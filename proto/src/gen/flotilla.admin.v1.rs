@@ -169,6 +169,9 @@ pub struct ChangeActionsRequest {
 pub struct ChangeActionsResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
+    /// Whether the call has changed nothing, because no action is given up.
+    #[prost(bool, tag = "2")]
+    pub unchanged: bool,
 }
 /// Generated client implementations.
 pub mod actions_client {
@@ -2108,6 +2111,10 @@ pub struct ResetPasswordRequest {
     /// A UUIDv7. If it is empty, the node generates one.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
+    /// The user must change the password in the portal within 7 days, and it opens nothing else. This also needs the
+    /// permission demand_setups.
+    #[prost(bool, tag = "5")]
+    pub temporary: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResetPasswordResponse {
@@ -4336,14 +4343,15 @@ pub struct RunAutomationRequest {
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
 }
-/// A selection of given-up jobs, by either jobs or all.
+/// A selection of jobs, by either jobs or all.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeAutomationJobsRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// If one of them is not given up, the call fails with NOT_FOUND and changes nothing.
+    /// Given-up jobs. A dismissal also takes waiting ones. Any other number fails with NOT_FOUND, and nothing changes.
     #[prost(uint64, repeated, tag = "2")]
     pub jobs: ::prost::alloc::vec::Vec<u64>,
+    /// Selects all given-up jobs.
     #[prost(bool, tag = "3")]
     pub all: bool,
     #[prost(string, tag = "4")]
@@ -4353,6 +4361,9 @@ pub struct ChangeAutomationJobsRequest {
 pub struct ChangeAutomationResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
+    /// Whether the call has changed nothing, as when all jobs are selected and none is given up.
+    #[prost(bool, tag = "2")]
+    pub unchanged: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListExpectedFilesRequest {}
@@ -4695,7 +4706,7 @@ pub mod automations_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Forgets given-up jobs. Their events stay.
+        /// Ends waiting or given-up jobs for good. Their files and events stay.
         pub async fn dismiss_automation_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeAutomationJobsRequest>,
@@ -4825,7 +4836,7 @@ pub mod automations_server {
             tonic::Response<super::ChangeAutomationResponse>,
             tonic::Status,
         >;
-        /// Forgets given-up jobs. Their events stay.
+        /// Ends waiting or given-up jobs for good. Their files and events stay.
         async fn dismiss_automation_jobs(
             &self,
             request: tonic::Request<super::ChangeAutomationJobsRequest>,
@@ -7112,6 +7123,7 @@ pub mod credentials_client {
             self.inner.unary(req, path, codec).await
         }
         /// Makes a user change its password or set up codes in the portal, or cancels that. Permission edit_users.
+        /// For a demand, demand_setups is enough.
         pub async fn set_user_setup(
             &mut self,
             request: impl tonic::IntoRequest<super::SetUserSetupRequest>,
@@ -7326,6 +7338,7 @@ pub mod credentials_server {
             tonic::Status,
         >;
         /// Makes a user change its password or set up codes in the portal, or cancels that. Permission edit_users.
+        /// For a demand, demand_setups is enough.
         async fn set_user_setup(
             &self,
             request: tonic::Request<super::SetUserSetupRequest>,
@@ -8731,6 +8744,10 @@ pub struct EventSearch {
     /// Selects the changes of this group. With a username, that user's events match too.
     #[prost(string, tag = "10")]
     pub group: ::prost::alloc::string::String,
+    /// A link's id, or words of its label. Selects the link's own events and its guests' file operations. Fails with
+    /// NOT_FOUND if no link matches.
+    #[prost(string, tag = "11")]
+    pub link: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListEventsRequest {
@@ -12905,7 +12922,7 @@ pub mod links_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Links", "ListLinks"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends a link, and cuts the sessions of its guests. Permission edit_users.
+        /// Ends a link, and cuts the sessions of its guests. Permission revoke_links or edit_users.
         pub async fn revoke_link(
             &mut self,
             request: impl tonic::IntoRequest<super::RevokeLinkRequest>,
@@ -12953,7 +12970,7 @@ pub mod links_server {
             tonic::Response<super::ListLinksResponse>,
             tonic::Status,
         >;
-        /// Ends a link, and cuts the sessions of its guests. Permission edit_users.
+        /// Ends a link, and cuts the sessions of its guests. Permission revoke_links or edit_users.
         async fn revoke_link(
             &self,
             request: tonic::Request<super::RevokeLinkRequest>,

@@ -75,7 +75,7 @@ pub enum Detail {
     MovedTo(Vec<u8>),
     /// Makes a report an [`EventKind::FileFound`], for this automation or for all. No event has this detail.
     FoundFor(Option<Name>),
-    /// An upload has written only a part of its file.
+    /// An upload has written only a part of its file. A failed upload has this if that part stands at the name.
     Partial,
     /// A download has reached the end of its file, but was not sent all bytes before that.
     Skipped,
@@ -90,6 +90,14 @@ pub enum Detail {
         offset: u64,
         part_age_seconds: u64,
     },
+    /// The path of a guest's upload, without the mark that its visit has added.
+    SentAs(Vec<u8>),
+    /// The label of a new link.
+    Label(String),
+    /// The root that held the file of a copy or a move, and the file's path within it.
+    DeliveredFrom(crate::Root, Vec<u8>),
+    /// The same for a target. A move within the user's view has none, because it has a `rename` event.
+    DeliveredTo(crate::Root, Vec<u8>),
 }
 
 impl Detail {

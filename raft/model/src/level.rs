@@ -136,3 +136,21 @@ pub const SEPARATE_SOURCES: u32 = 15;
 pub const SAFE_RESTORES: u32 = 15;
 /// The state records when a storage became another copy, and when a restore or a recovery lost the notes of uploads.
 pub const STORAGE_BREAKS: u32 = 15;
+/// All nodes report the storages that take no uploads from them.
+pub const UPLOAD_PROBLEMS: u32 = 15;
+/// A session logs that it writes to an empty file which a deadline expects.
+pub const LOGGED_PLACEHOLDERS: u32 = 15;
+/// An operator can dismiss a waiting job, and apply says when a resend or a dismissal has found nothing.
+pub const DISMISSES_WAITING_JOBS: u32 = 15;
+/// The history has the refusals and the labels of links, and the names that guests gave their files.
+pub const LINK_HISTORY: u32 = 15;
+/// The outcome of a copy or a move has the places of its source and its targets.
+pub const DELIVERY_PLACES: u32 = 15;
+/// A job logs its file before the file gets its name at the target, and one command holds the steps of several jobs.
+pub const LOGGED_DELIVERIES: u32 = 15;
+/// The state lists what each visit has sent through a drop link, so that a repeat is not stored again.
+pub const REPEATED_DROPS: u32 = 15;
+/// The files of a guest's archive spend their uses in one entry. A link that limits downloads remembers more of them.
+pub const GUEST_ARCHIVES: u32 = 15;
+/// All nodes fill the due date into the names of a deadline.
+pub const DATED_NAMES: u32 = 15;

@@ -14,6 +14,7 @@ pub mod merge;
 pub mod record;
 pub mod reply;
 pub mod rights;
+pub mod size;
 
 pub use command::{Command, CommandId, Entry, Envelope};
 pub use effect::Effect;

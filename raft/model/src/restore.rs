@@ -101,6 +101,7 @@ impl State {
             portal_users: Table::default(),
             script_tokens: Table::default(),
             links: Table::default(),
+            dropped_files: Table::default(),
             storages: Table::default(),
             dead_epochs: Table::default(),
             answered_numbers: Table::default(),

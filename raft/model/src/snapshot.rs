@@ -102,6 +102,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::LastBackup>(),
     section::<crate::DeletedRows>(),
     section::<crate::StorageBreak>(),
+    section::<crate::DroppedFiles>(),
 ];
 
 /// An error in reading a snapshot.

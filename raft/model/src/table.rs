@@ -223,6 +223,7 @@ row!(crate::AutomationMark, 52, automation_marks, (crate::AutomationId, String),
 ));
 row!(crate::record::portal::PortalUser, 53, portal_users, Username, |row| row.username.clone());
 row!(crate::Link, 54, links, crate::LinkId, |row| row.id(), indexed by crate::Link::index, 0);
+row!(crate::DroppedFiles, 79, dropped_files, crate::LinkId, |row| row.link);
 row!(crate::record::portal::ScriptTokens, 69, script_tokens, Username, |row| row.username.clone());
 row!(crate::Setup, 70, setups, Username, |row| row.username.clone());
 row!(crate::RecentDownloads, 71, recent_downloads, Username, |row| row.username.clone());

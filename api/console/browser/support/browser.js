@@ -1,4 +1,4 @@
-// Chromium's tabs. A script error, a policy violation or a request to another origin fails the test of a tab.
+// A browser's tabs. A script error, a policy violation or a request to another origin fails the test of a tab.
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
@@ -12,14 +12,34 @@ export const DESKTOP = { width: 1440, height: 900 };
 /** The headless shell is Chromium without its own user interface, which costs time in every tab. */
 const PROGRAMS = ["chromium-headless-shell", "chromium"];
 
-export function launch() {
+/** @param {string[]} names */
+function findProgram(names) {
   const folders = process.env.PATH?.split(":") ?? [];
-  const onPath = PROGRAMS.flatMap((name) => folders.map((folder) => `${folder}/${name}`));
-  const executablePath = process.env.CHROMIUM ?? onPath.find(existsSync);
+  return names.flatMap((name) => folders.map((folder) => `${folder}/${name}`)).find(existsSync);
+}
+
+export function launch() {
+  const executablePath = process.env.CHROMIUM ?? findProgram(PROGRAMS);
   assert(executablePath, "put chromium on the PATH, or set CHROMIUM");
   const disabled = ["gpu", "quic", "background-networking", "component-update", "sync"];
   const args = [...disabled.map((feature) => `--disable-${feature}`), "--font-render-hinting=none"];
   return chromium.launch({ executablePath, args });
+}
+
+/** Starts Debian's Firefox, by WebDriver BiDi. Playwright 1.66 sends a command that Firefox 153 lacks, so 1.63 does it. */
+export async function launchFirefox() {
+  const executablePath = findProgram(["firefox-esr"]);
+  assert(executablePath, "put firefox-esr on the PATH");
+  const firefoxUserPrefs = {
+    "network.dns.disabled": true,
+    "network.proxy.type": 0,
+    "network.captive-portal-service.enabled": false,
+    "network.connectivity-service.enabled": false,
+  };
+
+  const { firefox } = await import("playwright-for-firefox");
+  const browser = await firefox.launch({ channel: "moz-firefox", executablePath, firefoxUserPrefs });
+  return /** @type {import("playwright-core").Browser} */ (/** @type {unknown} */ (browser));
 }
 
 /**

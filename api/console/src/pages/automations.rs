@@ -1,4 +1,4 @@
-//! The pages that list and show automations, and resend or dismiss their given-up jobs.
+//! The pages that list and show automations, and resend or dismiss their jobs.
 
 mod form;
 mod pickers;
@@ -169,11 +169,11 @@ fn failures_card(cx: &Context, name: &str, status: &AutomationStatus) -> Markup 
         let fields = [("name", name), ("job", job.as_str())];
         html! { tr {
             td { (job) } td { (ui::pill(Tone::Bad, &one.outcome)) }
-            td { @if !one.username.is_empty() { (cx.user_link(&one.username)) } } td { (ui::text(details(one))) }
-            td { @if one.outcome != "stuck" { div.row {
-                (cx.post_button(RESEND, &fields, "slim", "Resend"))
+            td { @if !one.username.is_empty() { (cx.user_link(&one.username)) } } td.prose { (ui::text(details(one))) }
+            td { div.row {
+                @if one.outcome != "stuck" { (cx.post_button(RESEND, &fields, "slim", "Resend")) }
                 (cx.post_button(DISMISS, &fields, "slim danger", "Dismiss…"))
-            } } }
+            } }
         } }
     };
     let rows = html! { @for one in &status.failures { (row(one)) } };
@@ -222,7 +222,7 @@ fn outcomes<'a>(cx: &Context, all: impl Iterator<Item = &'a AutomationOutcome>) 
     let rows = html! { @for one in all.take(MAX_OUTCOMES) {
         tr {
             td { (ui::time(one.timestamp)) } td { (one.outcome.replace('_', " ")) }
-            td { @if !one.username.is_empty() { (cx.user_link(&one.username)) } } td { (ui::text(details(one))) }
+            td { @if !one.username.is_empty() { (cx.user_link(&one.username)) } } td.prose { (ui::text(details(one))) }
         }
     } };
     ui::table("Outcomes", &[("Time", ""), ("Outcome", ""), ("User", ""), ("Details", "")], rows)
@@ -234,6 +234,7 @@ async fn change_jobs(cx: &Context, change: ActionChange, done: &str) -> Outcome 
     let jobs = ActionSelection { ids: Vec::from_iter(job), all: job.is_none() };
 
     let changed = cx.service.change_automation_jobs(&cx.caller, cx.request_id(), (name, change), jobs).await?;
+    let done = if changed.has_changed_nothing() { "No job is given up, so nothing has changed." } else { done };
     Ok(cx.changed(&changed, done).at(url(name)))
 }
 
@@ -255,7 +256,9 @@ fn question(title: String, consequences: &str, command: &[&str], button: &str) -
 
 async fn dismiss(cx: Arc<Context>) -> Outcome {
     if cx.is_confirmed(None) {
-        return change_jobs(&cx, ActionChange::Dismiss, "The given-up jobs are dismissed.").await;
+        let done =
+            if cx.form.get("job").is_empty() { "The given-up jobs are dismissed." } else { "The job is dismissed." };
+        return change_jobs(&cx, ActionChange::Dismiss, done).await;
     }
 
     let name = cx.form.get("name");
@@ -263,7 +266,7 @@ async fn dismiss(cx: Arc<Context>) -> Outcome {
         "" => (format!("Dismiss the given-up jobs of {name}?"), "--all"),
         job => (format!("Dismiss the job {job} of {name}?"), job),
     };
-    let text = "A dismissed job can never be sent again. Its file and its events stay.";
+    let text = "A dismissed job can never be sent again. Its file and its events stay, and later jobs go on.";
     Ok(cx.ask(question(title, text, &["automation", "dismiss", name, jobs], "Dismiss")))
 }
 

@@ -1,10 +1,11 @@
-//! The History pages: a search of all events, the life of a file, a user at some time, and totals by day.
+//! The History pages: a search of all events, the life of a file, a link, a user at some time, and totals by day.
 
 mod change_back;
 mod changes;
 mod coverage;
 mod entry;
 mod file_entry;
+pub mod link;
 mod reports;
 mod search;
 mod sentences;
@@ -31,8 +32,13 @@ use crate::ui::{self, Form, Icon};
 const PAGE_EVENTS: usize = 100;
 const LATEST_CHANGES: usize = 3;
 const TIME_EXAMPLES: &str = "2h, 7d or 2027-01-31";
-const VIEWS: [(&str, &str); 4] =
-    [("Events", "/history"), ("A file", "/history/file"), ("A user", "/history/user"), ("Totals", "/history/totals")];
+const VIEWS: [(&str, &str); 5] = [
+    ("Events", "/history"),
+    ("A file", "/history/file"),
+    ("A link", "/history/link"),
+    ("A user", "/history/user"),
+    ("Totals", "/history/totals"),
+];
 const STATUSES: [(&str, &str); 5] = [
     ("", "Any"),
     ("ok", "Succeeded"),
@@ -45,6 +51,8 @@ pub fn routes() -> Vec<Route> {
     vec![
         Route::get("/history", Verb::ReadEvents, show),
         Route::get("/history/file", Verb::ReadEvents, reports::file),
+        Route::get("/history/link", Verb::ReadEvents, link::show),
+        Route::post("/history/link", Verb::ReadEvents, link::search),
         Route::get("/history/user", Verb::ReadEvents, reports::past_user),
         Route::get("/history/totals", Verb::ReadEvents, reports::totals),
     ]
@@ -94,6 +102,7 @@ fn parse_search(cx: &Context) -> Result<EventSearch, ApiError> {
         name: name.to_owned(),
         name_part: name_part.to_owned(),
         group: cx.query("group").trim().to_owned(),
+        link: String::new(),
         kinds: Vec::new(),
         status: cx.query("status").to_owned(),
         address: cx.query("address").trim().to_owned(),
@@ -118,14 +127,18 @@ fn search_fields(form: &Form<'_>) -> Markup {
 }
 
 fn page(cx: &Context, subtitle: &str, fields: fn(&Form<'_>) -> Markup, result: Result<Markup, ApiError>) -> Reply {
-    let views = VIEWS.map(|(label, path)| (label, ui::url(path, &[("user", cx.query("user"))]), path == cx.path));
     let error = result.as_ref().err();
     let content = html! {
-        (ui::heading("History", subtitle, ui::tabs("Views of the history", views)))
+        (heading(cx, subtitle))
         (filter_form(cx, fields, error))
         @if let Ok(result) = &result { (result) }
     };
     Page::new("History", content).with_error(error).into()
+}
+
+fn heading(cx: &Context, subtitle: &str) -> Markup {
+    let views = VIEWS.map(|(label, path)| (label, ui::url(path, &[("user", cx.query("user"))]), path == cx.path));
+    ui::heading("History", subtitle, ui::tabs("Views of the history", views))
 }
 
 /// Renders a form that writes its fields into the page's address.

@@ -1,10 +1,11 @@
-//! The top bar's search for a user, a group, a folder, an address, a key or a file.
+//! The top bar's search for a user, a group, a folder, an address, a key, a link or a file.
 
 mod address;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use flotilla_api::human::link;
 use flotilla_api::service::activity::events::EventSearch;
 use flotilla_api::service::records::user_search::{UserQuery, quote};
 use flotilla_api::{ApiError, Verb};
@@ -28,8 +29,12 @@ pub fn routes() -> Vec<Route> {
 
 async fn show(cx: Arc<Context>) -> Outcome {
     let text = cx.query("q").trim();
+    if link::id_in_address(text).is_some() {
+        return Ok(history::link::go_to(text));
+    }
+
     let mut cards = if text.is_empty() {
-        hint("Type a part of the name of a user, group, folder or file, an IP address, or a key or its fingerprint.")
+        hint("Type a part of the name of a user, group, folder or file, an IP address, a key, or a link or its label.")
     } else {
         results(&cx, text).await
     };
@@ -66,7 +71,8 @@ async fn results(cx: &Context, text: &str) -> Markup {
             } else {
                 html! {}
             };
-            html! { (groups) (folders) (files) }
+            let links = history::link::card(cx, text, MAX_ROWS).await;
+            html! { (groups) (folders) (links) (files) }
         }
     };
     let shows_users = cx.may(Verb::ListUsers) && (has_users(&listing) || (address.is_none() && !text.starts_with('/')));

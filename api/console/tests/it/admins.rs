@@ -47,7 +47,7 @@ async fn an_admin_is_created_from_a_preset_despite_a_typo_and_a_lost_answer_and_
     let again = unknown.shows("Ask again").form("/admins/new");
     double_click(&site, &root, &again, "Admin ann is created").await.shows("Help desk").lacks("argon2");
     let ann = stored(&site, "ann").expect("created");
-    assert_eq!((ann.status, ann.description.as_str(), ann.permissions.len()), (Status::Enabled, HOSTILE, 9));
+    assert_eq!((ann.status, ann.description.as_str(), ann.permissions.len()), (Status::Enabled, HOSTILE, 11));
 
     let delete = question(&root, "/admins/edit?name=ann", "/admins/delete").await;
     assert_eq!(root.submit(&delete).await.status, 400);

@@ -27,6 +27,27 @@ async fn the_last_problem_is_shown_with_its_remedy_to_those_who_may_see_it() {
 }
 
 #[tokio::test]
+async fn only_the_same_file_makes_up_for_a_failed_upload_and_sessions_leave_room_for_it() {
+    let site = Site::start();
+    let root = site.root();
+    site.add_user("acme", |_| {});
+    let session = site.open_session("acme");
+    upload(&site, session, FileStatus::Failed, &["/a.csv"]);
+    upload(&site, session, FileStatus::Ok, &["/b.csv"]);
+    for _ in 0..12 {
+        site.open_session("acme");
+    }
+
+    let page = root.get(PAGE).await;
+    page.shows("Could not upload /a.csv").lacks("This file has arrived");
+    assert_eq!(page.html.matches("Logged in on").count(), 1);
+    assert_eq!(root.get("/user?name=acme&kind=logins").await.html.matches("Logged in on").count(), 12);
+
+    upload(&site, session, FileStatus::Ok, &["/a.csv"]);
+    root.get(PAGE).await.shows("This file has arrived since");
+}
+
+#[tokio::test]
 async fn disabling_and_deleting_ask_first_and_act_once_on_the_user_that_was_shown() {
     let site = Site::start();
     let root = site.root();

@@ -19,6 +19,8 @@ pub(crate) struct SearchQuery {
     name_part: Option<String>,
     /// Only the changes of this group. With `username`, that user's events too.
     group: Option<String>,
+    /// Only the events of the links with this id, or with these words in their labels.
+    link: Option<String>,
     /// Only events of these kinds, separated by commas. A kind such as `upload` includes its failures and refusals.
     /// With `name` or `path`, `upload` also finds the rename or hard link that brought a file there.
     kind: Option<String>,
@@ -50,6 +52,7 @@ impl SearchQuery {
             name: self.name.unwrap_or_default(),
             name_part: self.name_part.unwrap_or_default(),
             group: self.group.unwrap_or_default(),
+            link: self.link.unwrap_or_default(),
             kinds: self.kind.unwrap_or_default().split_terminator(',').map(|kind| kind.trim().to_owned()).collect(),
             status: self.status.unwrap_or_default(),
             address: self.address.unwrap_or_default(),

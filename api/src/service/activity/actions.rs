@@ -105,7 +105,12 @@ impl Service {
             require_whole(self.change_on(caller, id, |_| Ok(Command::Files(command(last)))).await?)
         };
         let in_part = |error| ApiError { request_id: id, definite: false, ..error };
-        changed.await.map_err(|error| if ids.len() > MAX_BATCH { in_part(error) } else { error })
+        let mut changed = changed.await.map_err(|error| if ids.len() > MAX_BATCH { in_part(error) } else { error })?;
+
+        if ids.is_empty() && !is_retry {
+            changed.done = CommandOutput::Nothing;
+        }
+        Ok(changed)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Creates, changes, removes and shows automations, and resends or dismisses their given-up jobs.
+//! Creates, changes, removes and shows automations, and resends or dismisses their jobs.
 
 mod checks;
 mod expected;
@@ -7,6 +7,7 @@ mod fields;
 mod run;
 mod status;
 mod trial;
+mod unannounced;
 
 use flotilla_auth::name;
 use flotilla_model::command::{AutomationCommand, AutomationStep, MAX_JOBS, Put, WriteCondition};
@@ -148,7 +149,12 @@ impl Service {
                 ActionChange::Resend => {
                     checks::authorize_steps(caller, &row.spec).map(|()| AutomationStep::Resend(ids))?
                 }
-                ActionChange::Dismiss => AutomationStep::Dismiss(ids),
+                ActionChange::Dismiss => {
+                    if all {
+                        status::warn_of_stuck(state, &row);
+                    }
+                    AutomationStep::Dismiss(ids)
+                }
             };
             Ok(Command::Automation(Box::new(AutomationCommand { id: row.id(), step })))
         };

@@ -6,6 +6,7 @@ mod cursor;
 mod export;
 mod follow;
 mod gaps;
+mod links;
 mod log;
 mod page;
 mod past_groups;

@@ -33,7 +33,8 @@ impl Service {
         username: &str,
         demand: Option<SetupDemand>,
     ) -> Result<AppliedChange, ApiError> {
-        caller.authorize(Verb::SetUserSetup)?;
+        // A cancellation lifts a restriction, which a help desk may not do.
+        caller.authorize(if demand.is_some() { Verb::SetUserSetup } else { Verb::UpdateUser })?;
         let username = name::username(username)?;
 
         let step = match demand {

@@ -17,7 +17,6 @@ use super::reach::Changed;
 use crate::access::Verb;
 use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
-use crate::service::request::checks::PasswordKind;
 use crate::service::request::request_context;
 use crate::service::request::retry::retry_on_mismatch;
 use crate::service::request::rows::PageRequest;
@@ -183,43 +182,6 @@ impl Service {
         self.change_user(caller, id, change, sealed).await
     }
 
-    /// Replaces a user's password. A first password opens a new way in, so it needs the permission to change users.
-    pub async fn reset_password(
-        &self,
-        caller: &Caller,
-        id: Option<RequestId>,
-        username: &str,
-        password: String,
-        kind: PasswordKind,
-    ) -> Result<AppliedChange, ApiError> {
-        caller.authorize(Verb::ResetPassword)?;
-        if password.is_empty() {
-            return Err(ApiError::field("password", "it must not be empty"));
-        }
-
-        let hash = self.hash(password, kind).await?;
-        let patch = UserPatch { password_hash: Some(Some(hash)), ..UserPatch::default() };
-        retry_on_mismatch(id, None, |id| self.try_reset(caller, id, username, patch.clone())).await
-    }
-
-    async fn try_reset(
-        &self,
-        caller: &Caller,
-        id: Option<RequestId>,
-        username: &str,
-        patch: UserPatch,
-    ) -> Result<AppliedChange, ApiError> {
-        let (_, user) = self.find(caller, username, false).await?;
-        self.refuse_unused_password(caller, &user.username, &patch)?;
-        if user.password_hash.is_none() && caller.authorize(Verb::UpdateUser).is_err() {
-            let text = format!("{} has no password, and a first one needs the permission edit_users", user.username);
-            return Err(ApiError::new(Code::Forbidden, text));
-        }
-
-        let update = UpdateUser { username: user.username.clone(), expected_revision: Some(user.revision), patch };
-        self.change_user(caller, id, UserChange::Update(update), None).await
-    }
-
     pub async fn delete_user(
         &self,
         caller: &Caller,
@@ -233,7 +195,7 @@ impl Service {
 
     /// Proposes a change to a user. If the caller is restricted to a role, the state machine checks that the change
     /// affects only that role's users.
-    async fn change_user(
+    pub(super) async fn change_user(
         &self,
         caller: &Caller,
         id: Option<RequestId>,

@@ -29,6 +29,11 @@ pub(in crate::service) fn is_mismatch<T>(done: &Result<T, ApiError>) -> bool {
     done.as_ref().is_err_and(|error| error.code == Code::RevisionMismatch)
 }
 
+/// Derives the request id for a change that a request makes before its attempts.
+pub(in crate::service) fn preparation_id(request: RequestId) -> RequestId {
+    attempt_id(request, TRIES)
+}
+
 /// Derives the request id for attempt number `at`. The ids are deterministic, so if the client retries its request,
 /// each attempt gets its original reply.
 ///

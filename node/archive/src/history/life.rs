@@ -1,8 +1,12 @@
-//! Follows one file through the history: over renames of it and of its folders, and across the users who see it.
+//! Follows one file through the history: over renames of it and of its folders, over automations' copies and moves,
+//! and across the users who see it.
 //!
 //! A life begins when the file's name comes into use. It ends when the file is removed or another is renamed over it.
 
-use std::collections::BTreeMap;
+mod deliveries;
+mod stays;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_model::{FileEvent, FileStatus, FileVerb, State, Username};
@@ -35,19 +39,28 @@ enum Effect {
     Arrived(Vec<u8>),
 }
 
+/// The direction of a walk through the history.
+#[derive(Clone, Copy, PartialEq)]
+enum Walk {
+    Forwards,
+    Backwards,
+    /// Backwards, but not to the versions that the last upload has replaced.
+    BackToUpload,
+}
+
 impl History {
     /// Returns the life of the last file that the filter's user had at its path before `until_time`. Only the events of
     /// the filter's role are followed.
     pub async fn file_life(&self, state: &Arc<State>, filter: EventFilter) -> FileLife {
         let EventFilter { username, role, path, until_time, .. } = filter;
-        let (events, life) = Default::default();
-        let mut tracer = Tracer { history: self, state, role, searches: 0, events, life };
+        let (events, places, life) = Default::default();
+        let mut tracer = Tracer { history: self, state, role, searches: 0, events, places, life };
         if let Some(place) = tracer.locate(username, path, until_time).await {
-            tracer.trace(place, until_time).await;
+            tracer.trace_over_deliveries(place, until_time).await;
         }
         let mut events = Vec::from_iter(tracer.events.into_values());
         // Nodes log in batches, so the numbers order only the events of one node.
-        events.sort_by_key(|event| event.file().map(|file| file.at_ms));
+        events.sort_by_key(|event| event.file().map_or(event.wall.0, |file| file.at_ms));
         FileLife { events, ..tracer.life }
     }
 }
@@ -58,6 +71,8 @@ struct Tracer<'a> {
     role: String,
     searches: usize,
     events: BTreeMap<u64, ChainedEvent>,
+    /// The places of the file whose deliveries are still to be searched.
+    places: BTreeSet<Vec<u8>>,
     life: FileLife,
 }
 
@@ -99,8 +114,8 @@ impl Tracer<'_> {
             .rev()
             .map(|(file, number)| number - u64::from(matches!(effect(file, &place), Effect::Left(_))));
         for start in Vec::from_iter(starts.chain([self.state.last_event_number()])) {
-            let has_future = self.follow(place.clone(), start + 1..=u64::MAX, false).await;
-            if self.follow(place.clone(), 1..=start, true).await || has_future {
+            let has_future = self.follow(place.clone(), start + 1..=u64::MAX, Walk::Forwards).await;
+            if self.follow(place.clone(), 1..=start, Walk::Backwards).await || has_future {
                 return;
             }
             self.events.clear();
@@ -109,17 +124,25 @@ impl Tracer<'_> {
 
     /// Follows the file from a place, forwards or backwards. Returns whether any event named the file itself rather
     /// than one of its folders.
-    async fn follow(&mut self, mut place: Vec<u8>, mut numbers: Numbers, backwards: bool) -> bool {
+    async fn follow(&mut self, mut place: Vec<u8>, mut numbers: Numbers, walk: Walk) -> bool {
+        let backwards = walk != Walk::Forwards;
         let (mut is_known, most) = (false, self.events.len() + MAX_WALK_EVENTS);
         'search: loop {
             if self.events.len() >= most {
                 self.life.is_cut = true;
                 return is_known;
             }
+            self.places.insert(place.clone());
+
             let filter = EventFilter { places: with_folders(&place), ..Default::default() };
             let events = self.find(filter, numbers.clone(), backwards).await;
             for event in &events {
                 numbers = if backwards { 1..=event.number - 1 } else { event.number + 1..=u64::MAX };
+                // A delivery replaces no file, so the events on its other side are another file's.
+                if stays::is_delivery_to(event, &place) {
+                    return is_known;
+                }
+
                 let Some(file) = event.file() else { continue };
                 let effect = effect(file, &place);
                 match effect {
@@ -132,6 +155,10 @@ impl Tracer<'_> {
                     _ => self.events.insert(event.number, event.clone()),
                 };
                 is_known |= names(file, &place);
+                if walk == Walk::BackToUpload && is_upload(file) {
+                    return is_known;
+                }
+
                 let (left, next) = match effect {
                     Effect::Arrived(from) if backwards => (from.clone(), Some(from)),
                     Effect::Arrived(_) => (place, None),
@@ -181,6 +208,10 @@ fn is_late(event: &ChainedEvent, place: &[u8], left_at: u64) -> bool {
         FileVerb::Download => file.at_ms.saturating_sub(file.elapsed_ms) < left_at,
         verb => verb == FileVerb::Upload && file.at_ms < left_at,
     })
+}
+
+fn is_upload(file: &FileEvent) -> bool {
+    file.verb == FileVerb::Upload && file.status == FileStatus::Ok
 }
 
 /// Returns a place and the places of all folders above it.

@@ -84,7 +84,12 @@ impl Segment {
 /// Returns an event's paths on one line. It is empty for an event without a file.
 pub(super) fn line(event: &Event) -> Vec<u8> {
     let paths = event.file().map(|file| [&file.path[..], &file.target].join(&0));
-    let paths = paths.or_else(|| crate::place::of_job(event).map(<[u8]>::to_vec)).unwrap_or_default();
+    let mut paths = paths.or_else(|| crate::place::of_job(event).map(<[u8]>::to_vec)).unwrap_or_default();
+    for path in crate::place::further_paths(event) {
+        paths.push(0);
+        paths.extend(path);
+    }
+
     paths.into_iter().map(|byte| if byte == b'\n' { b' ' } else { byte }).collect()
 }
 

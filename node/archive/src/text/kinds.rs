@@ -13,7 +13,7 @@ const KINDS: &str = "
     ip_list_entry_created ip_list_entry_updated ip_list_entry_deleted
     setup_opened setup_finished setup_cancelled
     totp_set totp_removed authority_added authority_removed certificates_revoked
-    action_given_up actions_resent actions_dismissed upload_removed link_created link_revoked
+    action_given_up actions_resent actions_dismissed upload_removed link_created link_refused link_revoked
     automation_created automation_updated automation_deleted
     automation_fired automation_notified automation_given_up automation_resent automation_dismissed
     automation_stuck file_found clock_set_back

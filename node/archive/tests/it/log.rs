@@ -71,7 +71,7 @@ impl Log {
     }
 
     pub fn log_in(&mut self, user: &str) -> Reply {
-        let (user, number) = (self.state.user(&name(user)).unwrap(), self.state.applied_index());
+        let user = self.state.user(&name(user)).unwrap();
         let open = OpenSession {
             username: user.username.clone(),
             incarnation: user.incarnation,
@@ -82,8 +82,13 @@ impl Log {
             ahead: Amount::ZERO,
             handshake: None,
         };
+        self.run_on_node(Command::OpenSession(open))
+    }
+
+    pub fn run_on_node(&mut self, command: Command) -> Reply {
+        let number = self.state.applied_index();
         let id = CommandId::Node { node: SESSION.node, epoch: SESSION.epoch, number, answered_below: number };
-        self.apply(id, Command::OpenSession(open))
+        self.apply(id, command)
     }
 
     /// Records a file operation that ends now, and returns its event's number.

@@ -3,6 +3,7 @@
 
 mod appends;
 mod damage;
+mod deliveries;
 mod filter;
 mod life;
 mod log;

@@ -55,6 +55,7 @@ pub struct AutomationFields {
     #[arg(long, help_heading = FILTER)]
     path: Option<String>,
     /// Only names like this, in any case. One that begins with ! excludes names. Commas separate several.
+    /// For missing, %date% or %date:YYYYMMDD% stands for the due date, and %date-1% for the day before.
     #[arg(long, help_heading = FILTER, value_name = "PATTERN")]
     name: Option<Vec<String>>,
     /// Only files of at least this size.

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use flotilla_api::human::date;
+use flotilla_api::human::{date, link};
 use flotilla_proto::admin::v1;
 
 /// A special value for a request's `resume_token`. It limits the listed events to changes made by admins.
@@ -33,6 +33,9 @@ pub struct Filter {
     /// Only events of files whose name contains these words, in any case. A word with / is sought in the path.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     pub name_part: Option<String>,
+    /// Only the events of a link. Give its address, its id or words of its label. Of an address, only the id is sent.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub link: Option<String>,
     /// Only the changes of this group. With --user, that user's events too.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub group: Option<String>,
@@ -80,6 +83,7 @@ impl Filter {
             name: self.name.clone().unwrap_or_default(),
             name_part: self.name_part.clone().unwrap_or_default(),
             group: self.group.clone().unwrap_or_default(),
+            link: self.link.as_deref().map(link::without_secret).unwrap_or_default(),
             kinds: self.kind.clone(),
             status: self.status.clone().unwrap_or_default(),
             address: self.address.map(|address| address.to_string()).unwrap_or_default(),
@@ -107,6 +111,7 @@ impl Filter {
             name: None,
             name_part: None,
             group: None,
+            link: None,
             kind: Vec::new(),
             status: None,
             address: None,

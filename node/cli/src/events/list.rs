@@ -23,8 +23,8 @@ pub struct ListArgs {
     /// Prints new events until interrupted, one per line (as JSON with -o json).
     #[arg(long, short)]
     pub follow: bool,
-    /// Begins with the newest event. This is the default if only --name, --name-part, --group, --kind, --status,
-    /// --address or --limit are given.
+    /// Begins with the newest event. This is the default if only --name, --name-part, --link, --group, --kind,
+    /// --status, --address or --limit are given.
     #[arg(long, conflicts_with = "follow")]
     pub newest_first: bool,
     /// Stops after this many events. Default: all that match, but the last 100 without a filter or with --changes.

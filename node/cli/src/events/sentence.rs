@@ -21,7 +21,9 @@ pub(super) fn of(event: &v1::Event) -> String {
             let bytes = if is_transfer { format!(", {}", placeholder(event, "size")) } else { String::new() };
             let what = Vec::from_iter([detail("command"), object].into_iter().filter(|text| !text.is_empty()));
             let job = job(detail("protocol")).map(|job| format!(", done by {job}")).unwrap_or_default();
-            format!("{user} {verb} {}{place}{target}{bytes}{job}", what.join(" "))
+            let guest =
+                event.details.get("link").map(|id| format!(", by a guest of the link {id}")).unwrap_or_default();
+            format!("{user} {verb} {}{place}{target}{bytes}{job}{guest}", what.join(" "))
         }
         _ if event.kind.starts_with("session_") => {
             let user = if event.object_type == "user" { object } else { user };

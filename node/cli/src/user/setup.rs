@@ -4,6 +4,7 @@ use clap::{ArgGroup, Args};
 use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 
+use super::{PasswordKind, PasswordSource};
 use crate::connect::Client;
 use crate::failure::CliError;
 use crate::output::Output;
@@ -45,5 +46,24 @@ pub(super) async fn run(client: &Client, arguments: SetupArgs) -> Result<Output,
     let request_id = client.request_id.clone();
     let request = v1::SetUserSetupRequest { username, password, codes, hours, cancel, request_id };
     let answer = client.changed(client.credentials().set_user_setup(request).await)?;
+    Ok(Output::changed(&outcome, answer.result))
+}
+
+pub(super) async fn give_temporary_password(
+    client: &Client,
+    username: String,
+    source: PasswordSource,
+    kind: PasswordKind,
+) -> Result<Output, CliError> {
+    let outcome = format!("password of {username} is changed, and is temporary");
+    let request = v1::ResetPasswordRequest {
+        password: source.read(&username)?.unwrap_or_default(),
+        username,
+        password_kind: kind.wire(),
+        request_id: client.request_id.clone(),
+        temporary: true,
+    };
+
+    let answer = client.changed(client.users().reset_password(request).await)?;
     Ok(Output::changed(&outcome, answer.result))
 }

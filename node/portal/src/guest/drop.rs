@@ -8,6 +8,7 @@ use flotilla_session::rules::guest::dropped_name;
 use flotilla_session::{FileError, Session, VPath};
 use http::StatusCode;
 
+use super::repeats::FOLDER;
 use super::{Use, Visit, for_guest};
 use crate::failure::{Failure, Outcome, require};
 use crate::transfer::form;
@@ -21,30 +22,42 @@ impl Visit<'_> {
         let is_flat = !is_folder && sent.parent().is_root();
         require(is_flat || self.guest.link.spec.options.has_subfolders, "this link takes files, but no folders")?;
 
-        match call.method() {
-            "PUT" if is_folder => self.take_folder(sent).await,
-            "PUT" => {
-                let (upload, spent) = self.dropping(Upload::of(call, sent)?)?;
-                let turn = self.enter().await?;
-
-                if !is_flat {
-                    self.check_file(turn.session(), &upload).await?;
-                    folders::make_with_parents(turn.session(), &upload.path.parent(), Some(self)).await?;
-                }
-                upload.store_body(call, &turn, Some(spent)).await
-            }
-            "HEAD" => self.dropping(Upload::planned(call, sent)?)?.0.plan(self.enter().await?.session()).await,
-            _ => Err(Failure::forbidden("this link does not allow that")),
+        let mut upload = match call.method() {
+            "PUT" if is_folder => return self.take_folder(sent).await,
+            "PUT" => Upload::of(call, sent)?,
+            "HEAD" => Upload::planned(call, sent)?,
+            _ => return Err(Failure::forbidden("this link does not allow that")),
+        };
+        if let Some(answer) = self.answer_repeat(&self.stored_path(sent), &mut upload).await? {
+            return Ok(answer);
         }
+
+        let (upload, spent) = self.dropping(upload)?;
+        let turn = self.enter().await?;
+        if call.method() == "HEAD" {
+            return upload.plan(call, turn.session()).await;
+        }
+
+        if !is_flat {
+            self.check_file(turn.session(), &upload).await?;
+            folders::make_with_parents(turn.session(), &upload.path.parent(), Some(self)).await?;
+        }
+        upload.store_body(call, &turn, Some(spent)).await
     }
 
     /// Refuses a file that the rules would refuse, so that it leaves no empty folders.
     async fn check_file(&self, session: &Session, upload: &Upload) -> Outcome<()> {
         let limit = self.guest.link.spec.max_size;
-        if upload.total.is_some_and(|size| size > limit) {
-            return Err(FileError::FileTooLarge { limit }.into());
+        let path = upload.path.absolute();
+        let checked = match upload.total {
+            Some(size) if size > limit => Err(FileError::FileTooLarge { limit }),
+            _ => session.check_use(&path, Permission::Upload).await,
+        };
+
+        if let Err(error) = &checked {
+            session.report_refused_upload(&path, error).await;
         }
-        Ok(session.check_use(&upload.path.absolute(), Permission::Upload).await?)
+        Ok(checked?)
     }
 
     async fn take_folder(&self, sent: &VPath) -> Outcome {
@@ -55,7 +68,17 @@ impl Visit<'_> {
         if !accepts_existing && turn.session().takes_files(&path.absolute()).await {
             return Err(Failure::new(StatusCode::PRECONDITION_FAILED, "the name exists"));
         }
+
+        let folder = self.drop_id(&path, FOLDER);
+        if self.has_stored(folder)? {
+            return Ok(StatusCode::CREATED.into_response());
+        }
+        if self.guest.link.uses_left() == Some(0) && !self.holder().has_any(&self.guest.link) {
+            return Err(self.spent());
+        }
+
         folders::make_with_parents(turn.session(), &path, Some(self)).await?;
+        self.settle(folder, true).await;
         Ok(StatusCode::CREATED.into_response())
     }
 

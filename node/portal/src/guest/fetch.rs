@@ -1,8 +1,7 @@
 //! Lists and sends files to a guest, through a link that gives them.
 
-use std::sync::Arc;
-
 use flotilla_model::LinkKind;
+use flotilla_session::login::portal::Guest;
 use flotilla_session::{DirEntry, FileKind, FileStat, VPath};
 use http::StatusCode;
 
@@ -54,10 +53,12 @@ impl Visit<'_> {
 
     /// Returns the attributes of the file that a link gives, unless it has changed.
     pub async fn stat_file(&self, turn: &crate::sessions::Turn) -> Outcome<FileStat> {
-        let stat = download::stat(turn.session(), &self.path).await;
-        let is_gone = |failure: &Failure| matches!(failure.status, StatusCode::NOT_FOUND | StatusCode::FORBIDDEN);
+        let stat = download::stat(turn.session(), &self.path).await.map_err(|failure| match failure.status {
+            StatusCode::NOT_FOUND => self.refuse("its file was removed or renamed"),
+            StatusCode::FORBIDDEN => self.refuse("its owner may not read its file now"),
+            _ => failure,
+        })?;
 
-        let stat = stat.map_err(|failure| if is_gone(&failure) { ended() } else { failure })?;
         self.check_version(&stat)?;
         Ok(stat)
     }
@@ -65,29 +66,24 @@ impl Visit<'_> {
     /// Returns the test for the entries that a guest sees in a folder. A spent link shows only the files that the guest
     /// has begun.
     pub fn offered_in(&self, folder: &VPath) -> impl Fn(&DirEntry) -> bool + Send + Sync + use<> {
-        let link = Arc::clone(&self.guest.link);
-        let owner = Arc::clone(&self.guest.owner);
+        let guest = self.guest.clone();
         let holder = self.holder();
         let folder = folder.clone();
 
         move |entry| {
             let path = folder.join(&entry.name);
-            let mount_at = |path: &[u8]| owner.rules.mount_of(path).map(|(mount, _)| mount);
+            let needs_old_use = entry.stat.kind == FileKind::File && guest.link.uses_left() == Some(0);
 
-            match entry.stat.kind {
-                FileKind::File => link.uses_left() != Some(0) || holder.has_file(&link, &path),
-                FileKind::Directory => {
-                    link.spec.options.has_subfolders && mount_at(&path.absolute()) == mount_at(&link.spec.path)
-                }
-                FileKind::Symlink | FileKind::Other => false,
-            }
+            gives(&guest, &path, entry.stat.kind) && (!needs_old_use || holder.has_file(&guest.link, &path))
         }
     }
 
     /// Fails if the link is for another version of the file.
     fn check_version(&self, stat: &FileStat) -> Outcome<()> {
         match &self.guest.link.spec.kind {
-            LinkKind::File { version } if *version != download::version(stat) => Err(ended()),
+            LinkKind::File { version } if *version != download::version(stat) => {
+                Err(self.refuse("its file was replaced or changed"))
+            }
             _ => Ok(()),
         }
     }
@@ -96,10 +92,14 @@ impl Visit<'_> {
         let call = self.call;
         let turn = self.enter().await?;
 
+        // Opening another version of the link's file would count as a failed download.
+        if *path == self.path {
+            self.stat_file(&turn).await?;
+        }
+
         // An answer without content spends no use, but an ended link must not give one.
         if call.method() == "HEAD" || conditions::asks_for_changes(&call.head.headers) {
             let stat = download::stat(turn.session(), path).await?;
-            self.check_version(&stat)?;
             self.check_download(path, &download::version(&stat))?;
         }
         if call.method() == "HEAD" {
@@ -107,8 +107,25 @@ impl Visit<'_> {
         }
 
         let download = download::open(call, &turn, path).await?;
-        self.check_version(&download.stat)?;
-        self.begin_download(&turn, &download, &download::version(&download.stat)).await?;
+        let begin = async {
+            self.check_version(&download.stat)?;
+            self.begin_download(&turn, &download, &download::version(&download.stat)).await
+        };
+
+        begin.await.inspect_err(|failure| download.note_refusal(failure))?;
         Ok(download.send())
+    }
+}
+
+/// Returns whether a folder's link gives this entry, apart from its uses.
+pub(super) fn gives(Guest { link, owner }: &Guest, path: &VPath, kind: FileKind) -> bool {
+    let mount_at = |path: &[u8]| owner.rules.mount_of(path).map(|(mount, _)| mount);
+
+    match kind {
+        FileKind::File => true,
+        FileKind::Directory => {
+            link.spec.options.has_subfolders && mount_at(&path.absolute()) == mount_at(&link.spec.path)
+        }
+        FileKind::Symlink | FileKind::Other => false,
     }
 }

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use flotilla_model::command::PortalStep;
-use flotilla_model::{Link, SecretDigest};
+use flotilla_model::{DownloadNames, Link, SecretDigest};
 use flotilla_session::VPath;
 use flotilla_session::login::portal::digest_of;
 use flotilla_session::rules::wall_time;
 use http::StatusCode;
 
-use super::{Visit, busy, ended, refused};
+use super::{Visit, busy, refused};
 use crate::failure::{Failure, Outcome};
 use crate::sessions::Turn;
 use crate::transfer::download::Download;
+use crate::transfer::zip::Archive;
 
 /// The bytes at the start of a transfer's name that stand for its holder. As many again stand for its path.
 const PART_BYTES: usize = 4;
@@ -23,8 +24,8 @@ pub(super) struct TransferHolder(String);
 
 /// The use of a link that one upload spends.
 pub(crate) struct Use<'a> {
-    visit: &'a Visit<'a>,
-    transfer: SecretDigest,
+    pub(super) visit: &'a Visit<'a>,
+    pub(super) transfer: SecretDigest,
 }
 
 impl TransferHolder {
@@ -77,7 +78,14 @@ impl Visit<'_> {
         // Another guest may have taken the last use since this request began, or have given it back.
         let link = state.link(self.guest.link.id()).filter(|link| state.link_obstacle(link, wall_time()).is_none());
         let may_work = link.is_some_and(|link| link.has_running_upload() || link.uses_left() != Some(0));
-        if may_work { busy() } else { ended() }
+        if may_work {
+            return busy();
+        }
+
+        match state.link(self.guest.link.id()) {
+            Some(link) => self.refuse(state.link_obstacle(link, wall_time()).unwrap_or(Link::SPENT)),
+            None => self.refuse(Link::REVOKED),
+        }
     }
 
     pub(super) async fn submit(&self, step: PortalStep) -> Outcome<()> {
@@ -90,12 +98,17 @@ impl Visit<'_> {
         if self.guest.link.admits(&transfer) { Ok(Use { visit: self, transfer }) } else { Err(self.spent()) }
     }
 
+    pub(super) fn download_names(&self, path: &VPath, version: &str) -> DownloadNames {
+        let own = self.own_transfer(path, version.as_bytes());
+        let left = self.address_holder().transfer(path, version.as_bytes());
+        DownloadNames { own, left }
+    }
+
     /// Fails if the download of this version surely gets no use.
     pub(super) fn check_download(&self, path: &VPath, version: &str) -> Outcome<()> {
         let link = &self.guest.link;
-        let own = self.own_transfer(path, version.as_bytes());
-        let left = self.address_holder().transfer(path, version.as_bytes());
-        if link.admits(&own) || link.admits(&left) { Ok(()) } else { Err(ended()) }
+        let DownloadNames { own, left } = self.download_names(path, version);
+        if link.admits(&own) || link.admits(&left) { Ok(()) } else { Err(self.refuse(Link::SPENT)) }
     }
 
     /// Must succeed before the first byte is sent.
@@ -105,8 +118,7 @@ impl Visit<'_> {
     pub(super) async fn begin_download(&self, turn: &Turn, download: &Download, version: &str) -> Outcome<()> {
         self.check_download(&download.path, version)?;
         let link = self.guest.link.id();
-        let own = self.own_transfer(&download.path, version.as_bytes());
-        let left = self.address_holder().transfer(&download.path, version.as_bytes());
+        let DownloadNames { own, left } = self.download_names(&download.path, version);
 
         let take_over = PortalStep::PassUse { link, from: left, to: own, is_shared: false };
         if !self.guest.link.transfers().contains(&left) || self.submit(take_over).await.is_err() {
@@ -114,17 +126,51 @@ impl Visit<'_> {
         }
 
         if !self.is_known {
-            let core = Arc::clone(self.call.core());
-            let connection = Arc::clone(&self.call.connection);
-            let guest = self.guest.clone();
-
-            download.if_broken(turn, async move {
-                // The client may yet come back with the cookie of this response.
-                let leave = PortalStep::PassUse { link, from: own, to: left, is_shared: true };
-                let _ = core.submit_for_guest(&connection, &guest, leave).await;
-            });
+            // The client may yet come back with the cookie of this response.
+            let leave = PortalStep::PassUse { link, from: own, to: left, is_shared: true };
+            download.if_broken(turn, self.submit_later(leave));
         }
         Ok(())
+    }
+
+    /// Fails if some file of an archive surely gets no use.
+    pub(super) fn check_archive(&self, files: &[DownloadNames]) -> Outcome<()> {
+        self.guest.link.uses_for(files).map(drop).ok_or_else(|| self.too_few_uses())
+    }
+
+    /// Like [`Self::begin_download`], for all files of an archive.
+    pub(super) async fn begin_archive(&self, turn: &Turn, archive: &Archive, files: Vec<DownloadNames>) -> Outcome<()> {
+        let link = self.guest.link.id();
+
+        // Only a link without a limit has more than one batch, so no batch is refused after another has spent uses.
+        for batch in files.chunks(Link::MAX_ARCHIVED) {
+            match self.submit(PortalStep::BeginArchive { link, files: batch.to_vec() }).await {
+                Err(failure) if failure.status == StatusCode::BAD_REQUEST => return Err(self.too_few_uses()),
+                Err(failure) if failure.status == StatusCode::NOT_FOUND => return Err(self.spent()),
+                begun => begun?,
+            }
+        }
+
+        if !self.is_known && self.guest.link.limits_downloads() {
+            archive.if_broken(turn, self.submit_later(PortalStep::LeaveArchive { link, files }));
+        }
+        Ok(())
+    }
+
+    /// Returns a task that can outlive the request. Its failure only leaves a use spent.
+    fn submit_later(&self, step: PortalStep) -> impl Future<Output = ()> + Send + use<> {
+        let core = Arc::clone(self.call.core());
+        let connection = Arc::clone(&self.call.connection);
+        let guest = self.guest.clone();
+
+        async move {
+            let _ = core.submit_for_guest(&connection, &guest, step).await;
+        }
+    }
+
+    fn too_few_uses(&self) -> Failure {
+        self.record_archive_refusal("the link has too few uses left");
+        Failure::forbidden("this link has too few downloads left for the whole folder: fetch single files")
     }
 }
 
@@ -139,10 +185,8 @@ impl Use<'_> {
         }
     }
 
-    /// Must succeed before the file is published.
-    pub async fn end(&self) -> Outcome<()> {
-        let end = PortalStep::EndTransfer { link: self.visit.guest.link.id(), transfer: self.transfer };
-
+    /// Submits the step that ends the transfer.
+    pub(super) async fn end(&self, end: PortalStep) -> Outcome<()> {
         match self.visit.submit(end.clone()).await {
             // The broken request before this one may have given the use back only now.
             Err(failure) if failure.status == StatusCode::NOT_FOUND => {

@@ -11,23 +11,28 @@ use maud::{Markup, html};
 
 use super::folder::{Folder, cells, keep_order};
 use super::{
-    after_files, csrf, done, field, framed, problem, queue, selection, taken_names, trail, upload_form, with_status,
+    after_files, csrf, done, field, framed, links, problem, queue, selection, taken_names, trail, upload_form,
+    with_status,
 };
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
 use crate::transfer::form;
 use crate::transfer::upload::Upload;
-use crate::{files, folders, path};
+use crate::{folders, path};
 
 pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
     let holder = call.visitor().await?;
-    if call.query.get("do") == "selected" {
-        return selection::ask(call, holder, folder).await;
+    match call.query.get("do") {
+        "selected" => return selection::ask(call, holder, folder).await,
+        "folder" => return Ok(question(call, &holder, folder, &Fields::default(), None).await),
+        "rename" => {
+            let values = Fields::from_iter([("name", String::from_utf8_lossy(folder.name()))]);
+            return Ok(question(call, &holder, folder, &values, None).await);
+        }
+        "" | "upload" => {}
+        _ => return Err(unknown_action()),
     }
-    if call.query.has("do") {
-        let name = if call.query.get("do") == "rename" { String::from_utf8_lossy(folder.name()) } else { "".into() };
-        return Ok(question(call, &holder, folder, &Fields::from_iter([("name", name)]), None));
-    }
+
     let turn = call.enter_as(&holder).await?;
     let (session, absolute) = (turn.session(), folder.absolute());
     let may = session.rights_in(&absolute).await?;
@@ -91,6 +96,10 @@ pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
     Ok(framed(call, &holder, &name_of(folder), content))
 }
 
+fn unknown_action() -> Failure {
+    Failure::invalid("the address names no action: open the folder again")
+}
+
 fn name_of(path: &VPath) -> String {
     if path.is_root() { "Home".into() } else { path::shown(path.name()) }
 }
@@ -127,13 +136,12 @@ fn row(
     let can_open = kind != FileKind::File || may(Permission::Download);
     let share = format!("{}?kind={}", path::url("/share", &path), if is_folder { "folder" } else { "file" });
     let zip = format!("{}/?zip=true", path::url("/files", &path));
-    let remove = if is_folder { selection::address_of(&path, "remove") } else { format!("{page}?do=remove") };
     let actions = [
         (is_folder && may(Permission::Download), zip.clone(), "Download as ZIP"),
         (has_links && can_open && kind != FileKind::Symlink, share, "Share by link"),
         (may(rename), keep_order(&format!("{page}?do=rename"), &call.query), "Rename"),
         (may(rename), keep_order(&selection::address_of(&path, "move"), &call.query), "Move"),
-        (may(delete), keep_order(&remove, &call.query), "Remove"),
+        (may(delete), keep_order(&selection::address_of(&path, "remove"), &call.query), "Remove"),
     ];
     let label = html! { (if is_folder { Icon::Folder } else { Icon::File }) (ui::text(&name)) };
     let link = html! {
@@ -185,21 +193,28 @@ async fn space(session: &Session, folder: &VPath) -> Outcome<Markup> {
     Ok(html! { @if bytes.or(files).is_some() { (ui::card("Your space", "", content)) } })
 }
 
-/// Renders the form that makes a folder, or renames or removes an entry.
-fn question(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failure: Option<&Failure>) -> Response {
-    let (title, button, back) = match call.query.get("do") {
-        "folder" => (format!("New folder in {}", path::shown(&path.absolute())), "Create", path.clone()),
-        "rename" => (format!("Rename {}", name_of(path)), "Rename", path.parent()),
-        _ => (format!("Remove {}?", name_of(path)), "Remove", path.parent()),
+/// Renders the form that makes a folder or renames an entry.
+async fn question(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failure: Option<&Failure>) -> Response {
+    let is_rename = call.query.get("do") == "rename";
+    let (title, button, back) = if is_rename {
+        (format!("Rename {}", name_of(path)), "Rename", path.parent())
+    } else {
+        (format!("New folder in {}", path::shown(&path.absolute())), "Create", path.clone())
     };
+
+    let mut warning = Markup::default();
+    if is_rename && let Ok(turn) = call.enter_as(holder).await {
+        warning = links::warning(call, turn.session(), std::iter::once(path)).await;
+    }
+
     let content = html! {
         form.card.narrow.form method="post" {
             h1 { (ui::text(&title)) }
             (problem(failure)) (csrf(call))
-            @if button == "Remove" { p { "It cannot be brought back. A folder must be empty." } }
-            @else { (field(values, "name", "Name").required().autofocus().text()) }
+            (field(values, "name", "Name").required().autofocus().text())
+            (warning)
             div.row {
-                button.button.main.danger[button == "Remove"] { (button) }
+                button.button.main { (button) }
                 a.button href=(keep_order(&path::url("/browse", &back), &call.query)) { "Cancel" }
             }
         }
@@ -209,29 +224,32 @@ fn question(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failure
 
 pub(crate) async fn change(call: &Call, path: &VPath) -> Outcome {
     match call.query.get("do") {
-        "upload" => return upload(call, path).await,
-        "selected" => return selection::act(call, path).await,
-        _ => {}
+        "upload" => upload(call, path).await,
+        "selected" => selection::act(call, path).await,
+        "folder" | "rename" => take_name(call, path).await,
+        _ => Err(unknown_action()),
     }
+}
+
+/// Makes a folder or renames an entry. A refusal shows the form again.
+async fn take_name(call: &Call, path: &VPath) -> Outcome {
     let (holder, form) = call.visitors_form().await?;
+
     let changed = async {
-        let (turn, name) = (call.enter_as(&holder).await?, path::name(form.get("name").trim().as_bytes()));
-        let (session, parent) = (turn.session(), path.parent());
-        match call.query.get("do") {
-            "folder" => folders::make(session, &path.join(name?), &call.head.headers)
-                .await
-                .map(|()| ("The folder is made.", path.clone())),
-            "rename" => Ok(session
-                .rename(&path.absolute(), &parent.join(name?).absolute())
-                .await
-                .map(|()| ("It is renamed.", parent))?),
-            "remove" => files::remove(session, path, false).await.map(|()| ("It is removed.", parent)),
-            _ => Err(Failure::invalid("the form names no action")),
+        let turn = call.enter_as(&holder).await?;
+        let name = path::name(form.get("name").trim().as_bytes())?;
+
+        if call.query.get("do") == "rename" {
+            turn.session().rename(&path.absolute(), &path.parent().join(name).absolute()).await?;
+            return Outcome::Ok(("It is renamed.", path.parent()));
         }
+        folders::make(turn.session(), &path.join(name), &call.head.headers).await?;
+        Ok(("The folder is made.", path.clone()))
     };
+
     Ok(match changed.await {
         Ok((result, folder)) => done(call, result, &keep_order(&path::url("/browse", &folder), &call.query)),
-        Err(failure) => question(call, &holder, path, &form, Some(&failure)),
+        Err(failure) => question(call, &holder, path, &form, Some(&failure)).await,
     })
 }
 

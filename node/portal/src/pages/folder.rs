@@ -37,8 +37,8 @@ struct Order {
     is_descending: bool,
 }
 
-/// The column's number, the name in lower case, and the name.
-type SortKey = (i64, String, Vec<u8>);
+/// The column's number, the name in natural order, and the name.
+type SortKey = (i64, Vec<u8>, Vec<u8>);
 
 /// An entry's place. Folders come before files in both directions.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -72,7 +72,7 @@ impl Order {
     }
 
     fn place(self, is_file: bool, number: i64, name: &[u8]) -> Place {
-        let key = (number, lowercase(name), name.to_vec());
+        let key = (number, natural_key(name), name.to_vec());
         if self.is_descending {
             Place::Descending { is_file, key: Reverse(key) }
         } else {
@@ -104,6 +104,24 @@ pub(super) fn keep_order(address: &str, query: &Fields) -> String {
 
 fn lowercase(name: &[u8]) -> String {
     String::from_utf8_lossy(name).to_lowercase()
+}
+
+/// Returns a key that ignores case and orders numbers by value, so that `report-2` comes before `report-10`.
+fn natural_key(name: &[u8]) -> Vec<u8> {
+    let mut key = Vec::new();
+
+    for run in lowercase(name).as_bytes().chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit()) {
+        if run[0].is_ascii_digit() {
+            // A number with more digits is larger. The leading 0 keeps the place of digits among other characters.
+            let zeros = run.iter().take_while(|digit| **digit == b'0').count();
+            key.push(b'0');
+            key.extend(((run.len() - zeros) as u32).to_be_bytes());
+            key.extend(&run[zeros..]);
+        } else {
+            key.extend(run);
+        }
+    }
+    key
 }
 
 fn is_file(entry: &DirEntry) -> bool {

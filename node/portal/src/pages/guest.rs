@@ -31,7 +31,8 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
     let (link, spec) = (&visit.guest.link, &visit.guest.link.spec);
     // A running upload is mostly the guest's own, which a reload has just broken off.
     let returning = if link.has_running_upload() { link.transfers().len() } else { 0 };
-    let left = link.uses_left().map(|left| (left as usize + returning).saturating_sub(stored.len()));
+    let spent = stored.iter().filter(|(_, proof)| !proof.is_repeat).count();
+    let left = link.uses_left().map(|left| (left as usize + returning).saturating_sub(spent));
     let title = format!("{} {}", if spec.kind == LinkKind::Drop { "Send files to" } else { "Files from" }, spec.name);
     let content = html! {
         section.card aria-labelledby="title" {
@@ -44,7 +45,7 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
                 @if !spec.message.is_empty() {
                     p.note { small { "Message from " (ui::text(&spec.name)) } br; (ui::text(&spec.message)) }
                 }
-                @if spec.kind == LinkKind::Drop && let Some(left @ 1..) = left {
+                @if spec.kind == LinkKind::Drop && let Some(left) = left && (left > 0 || visit.has_sent_any()) {
                     @let hint = html! {
                         "Up to " span #left { (ui::count(left)) } " more, of " (size::display(spec.max_size)) " each. "
                         @let patterns = taken_names(&visit.guest.owner, &visit.path);
@@ -74,11 +75,11 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
     Ok(bare(visit.call, &title, "guest", content))
 }
 
-fn stored_row(name: &[u8], Stored { size, sha256 }: &Stored) -> Markup {
+fn stored_row(name: &[u8], Stored { size, sha256, .. }: &Stored) -> Markup {
     html! {
         li {
             (ui::mark(Tone::Good, Icon::Ok)) div {
-                b { (ui::text(path::shown(name))) } small { (size::display(*size)) " stored" } (sum(sha256))
+                b { (ui::text(path::shown(name))) } small { (size::display(*size)) " stored" } (sum(&hex::encode(sha256)))
             }
         }
     }
@@ -99,12 +100,22 @@ async fn files(visit: &Visit<'_>, below: &VPath) -> Outcome<Markup> {
     Ok(html! {
         @if !below.is_root() { nav.trail aria-label="Folders" { (trail(&visit.address, "All files", below, "/")) } }
         (folder.header())
+        @if visit.has_archives() && !folder.rows.is_empty() { (archive_button(visit, below)) }
         (table(visit, below, folder.column_heads(), &folder.rows))
         (folder.footer())
         @if !spec.options.has_subfolders && folder.rows.is_empty() {
             footer { small { "This link does not include subfolders." } }
         }
     })
+}
+
+fn archive_button(visit: &Visit<'_>, below: &VPath) -> Markup {
+    let folder = path::url(&visit.address, below);
+
+    html! { div.selection.row {
+        a.button href={ (folder.trim_end_matches('/')) "/?zip=true" } data-file { (Icon::Down) "Download the folder as ZIP" }
+        @if visit.guest.link.limits_downloads() { small { "Each file in it counts as a download." } }
+    } }
 }
 
 fn table(visit: &Visit<'_>, below: &VPath, heads: Markup, entries: &[DirEntry]) -> Markup {

@@ -3,6 +3,7 @@
 use flotilla_html::{self as ui, Icon, Tone};
 use flotilla_model::{Link, LinkKind, PortalRight, User};
 use flotilla_session::rules::guest;
+use flotilla_session::{Session, VPath};
 use maud::{Markup, html};
 
 use super::{csrf, done, framed};
@@ -73,4 +74,26 @@ pub(crate) async fn revoke(call: &Call) -> Outcome {
         }
         Err(refusal) => Err(refusal.into()),
     }
+}
+
+/// Renders a warning, if a removal, a move or a rename of these entries would end links.
+pub(super) async fn warning(call: &Call, session: &Session, paths: impl Iterator<Item = &VPath>) -> Markup {
+    let state = call.core().state();
+    let mut ending = 0_usize;
+    let mut has_upload = false;
+
+    for path in paths {
+        // A path that cannot be resolved cannot be changed either.
+        for link in session.links_ending_with(&path.absolute()).await.unwrap_or_default() {
+            let link = state.settled_link(&link);
+            has_upload |= link.has_running_upload();
+            ending += usize::from(link.uses_left() != Some(0) || link.has_running_upload());
+        }
+    }
+
+    let text = html! {
+        "This also ends " b { (ui::plural(ending, "link")) } " for guests."
+        @if has_upload { " A guest is sending a file right now, and it will not arrive." }
+    };
+    html! { @if ending > 0 { (ui::notice(Tone::Warn, text, "")) } }
 }

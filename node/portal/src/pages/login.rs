@@ -58,10 +58,11 @@ pub(crate) async fn log_out(call: &Call) -> Outcome {
     Ok((call.cookies.set_token("", 0), Redirect::to("/login")).into_response())
 }
 
-/// Returns the page that the form asks for next, if it is a page of the portal.
+/// Returns the page that the form asks for next, if it is a page or a file of the portal.
 fn next_page(form: &Fields) -> &str {
     let next = form.get("next");
-    let is_page = ["/browse/", "/receipts", "/links", "/share/", "/account"].iter().any(|page| next.starts_with(page));
+    let pages = ["/browse/", "/files/", "/receipts", "/links", "/share/", "/account"];
+    let is_page = pages.iter().any(|page| next.starts_with(page));
     if is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) { next } else { "/" }
 }
 

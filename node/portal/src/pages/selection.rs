@@ -15,7 +15,7 @@ use http::StatusCode;
 use maud::{Markup, html};
 
 use super::folder::{Folder, keep_order};
-use super::{csrf, done, field, framed, problem, with_status};
+use super::{csrf, done, field, framed, links, problem, with_status};
 use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
 use crate::path;
@@ -84,7 +84,7 @@ pub(super) async fn ask(call: &Call, holder: Holder, folder: &VPath) -> Outcome 
 
     match selection.form.get("with") {
         "move" => Ok(selection.ask_for_target(None).await),
-        _ => Ok(selection.ask_before_removal(&selection.removable().await?, None)),
+        _ => Ok(selection.ask_before_removal(&selection.removable().await?, None).await),
     }
 }
 
@@ -175,7 +175,7 @@ impl<'a> Selection<'a> {
                 }
             }
         };
-        self.question("Move", fields, failure)
+        self.question("Move", fields, failure).await
     }
 
     /// Returns the folders above this one, and those in it, beside it and in the home.
@@ -220,12 +220,12 @@ impl<'a> Selection<'a> {
         let began = (wall_time().0 / 1_000).cast_signed();
         let tree = self.removable().await?;
         if !self.form.has("counted") {
-            return Ok(self.ask_before_removal(&tree, None));
+            return Ok(self.ask_before_removal(&tree, None).await);
         }
         if self.form.get("counted") != fingerprint(&tree) {
             let changed =
                 Failure::new(StatusCode::CONFLICT, "files have come, gone or changed meanwhile, so nothing is removed");
-            return Ok(self.ask_before_removal(&tree, Some(&changed)));
+            return Ok(self.ask_before_removal(&tree, Some(&changed)).await);
         }
 
         let mut removed = 0;
@@ -266,16 +266,18 @@ impl<'a> Selection<'a> {
         Ok(self.session().remove(&absolute).await?)
     }
 
-    fn ask_before_removal(&self, tree: &Tree, failure: Option<&Failure>) -> Response {
+    async fn ask_before_removal(&self, tree: &Tree, failure: Option<&Failure>) -> Response {
         let fields = html! {
             p { "This removes " b { (count(tree)) } " in all. Nothing can be brought back." }
             (ui::hidden([("counted", fingerprint(tree).as_str())]))
         };
-        self.question("Remove", fields, failure)
+        self.question("Remove", fields, failure).await
     }
 
-    fn question(&self, verb: &str, fields: Markup, failure: Option<&Failure>) -> Response {
+    async fn question(&self, verb: &str, fields: Markup, failure: Option<&Failure>) -> Response {
         let title = format!("{verb} {}", ui::plural(self.chosen.len(), "item"));
+        let warning = links::warning(self.call, self.session(), self.chosen.iter()).await;
+
         let content = html! {
             form.card.narrow.form method="post" action=(form_address(self.call, self.folder)) {
                 h1 { (title) }
@@ -286,7 +288,7 @@ impl<'a> Selection<'a> {
                 }
                 @for path in &self.chosen { (ui::hidden([(ENTRY, URL_SAFE_NO_PAD.encode(path.name()).as_str())])) }
                 (ui::hidden([("with", verb.to_lowercase().as_str())]))
-                (fields)
+                (fields) (warning)
                 div.row {
                     button.button.main.danger[verb == "Remove"] { (verb) }
                     a.button href=(self.folder_page()) { "Cancel" }

@@ -5,17 +5,17 @@ use axum::response::IntoResponse;
 use flotilla_model::{Link, LinkKind, Permission, WallTime};
 use flotilla_session::login::portal::{Holder, PortalRefusal};
 use flotilla_session::rules::{guest, wall_time};
-use flotilla_session::{FileKind, Files, VPath};
+use flotilla_session::{FileKind, Files, Session, VPath};
 use http::StatusCode;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::done;
+use super::{done, path_from_home};
 use crate::call::Call;
+use crate::conditions;
 use crate::failure::{Failure, Outcome, require};
 use crate::links::{self, DAY_MS, NewLink, Purpose, USUAL_DAYS, USUAL_DROP_BYTES, USUAL_DROPS};
-use crate::{conditions, path};
 
 const READ: u8 = 1;
 const WRITE: u8 = 2;
@@ -53,8 +53,9 @@ pub(super) async fn create(call: &Call) -> Outcome {
     require(share.allow_from.as_ref().is_none_or(Vec::is_empty), "allow_from: a link has no address rules of its own")?;
     require(share.scope == WRITE || share.max_size.is_none(), "max_size: only a link that takes files has it")?;
 
-    let path = path::from_field(&VPath::root(), path)?;
-    let (purpose, usually_has_subfolders) = purpose_of(call, &holder, &share, &path).await?;
+    let turn = call.enter_as(&holder).await?;
+    let path = path_from_home(turn.session(), path).await?;
+    let (purpose, usually_has_subfolders) = purpose_of(call, turn.session(), &share, &path).await?;
 
     let is_drop = purpose == Purpose::TakeFiles;
     let usual_lifetime = u64::from(USUAL_DAYS.min(call.portal.config.max_link_days)) * DAY_MS;
@@ -94,16 +95,15 @@ pub(super) async fn create(call: &Call) -> Outcome {
 }
 
 /// Returns what a share is for, and whether it has subfolders unless it says otherwise.
-async fn purpose_of(call: &Call, holder: &Holder, share: &Share, path: &VPath) -> Outcome<(Purpose, bool)> {
-    let turn = call.enter_as(holder).await?;
+async fn purpose_of(call: &Call, session: &Session, share: &Share, path: &VPath) -> Outcome<(Purpose, bool)> {
     let absolute = path.absolute();
 
     if share.scope == WRITE {
-        let may = turn.session().rights_in(&absolute).await?;
+        let may = session.rights_in(&absolute).await?;
         return Ok((Purpose::TakeFiles, may(Permission::CreateDirs) && call.core().has_guided_portal()));
     }
 
-    let is_folder = turn.session().lstat(&absolute).await?.kind == FileKind::Directory;
+    let is_folder = session.lstat(&absolute).await?.kind == FileKind::Directory;
     Ok((if is_folder { Purpose::GiveFolder } else { Purpose::GiveFile }, false))
 }
 

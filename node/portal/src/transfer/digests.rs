@@ -76,9 +76,9 @@ impl Digests {
         Ok(())
     }
 
-    /// Returns whether the whole file is checked, also its part from an earlier request.
-    pub fn cover_file(&self) -> bool {
-        !self.of_file.is_empty()
+    /// Returns the SHA-256 that the whole file must have, with its part from an earlier request.
+    pub fn of_file(&self) -> Option<&[u8]> {
+        self.of_file.first().map(Vec::as_slice)
     }
 
     pub fn update(&mut self, chunk: &[u8]) {

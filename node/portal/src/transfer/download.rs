@@ -134,16 +134,26 @@ fn close_after_response(turn: &Turn, file: Arc<dyn OpenFile>) -> Arc<AtomicBool>
     is_sent
 }
 
+/// Runs `remedy` after the response, unless the flag is set and the peer has acknowledged the last byte.
+pub(super) fn unless_sent(turn: &Turn, is_sent: &Arc<AtomicBool>, remedy: impl Future<Output = ()> + Send + 'static) {
+    let is_sent = Arc::clone(is_sent);
+
+    turn.after_response(async move |is_delivered| {
+        if !is_delivered || !is_sent.load(Ordering::Acquire) {
+            remedy.await;
+        }
+    });
+}
+
 impl Download {
     /// Runs `remedy` after the response, unless all of it was sent.
     pub fn if_broken(&self, turn: &Turn, remedy: impl Future<Output = ()> + Send + 'static) {
-        let is_sent = Arc::clone(&self.is_sent);
+        unless_sent(turn, &self.is_sent, remedy);
+    }
 
-        turn.after_response(async move |is_delivered| {
-            if !is_delivered || !is_sent.load(Ordering::Acquire) {
-                remedy.await;
-            }
-        });
+    /// Gives the history the reason why nothing is sent.
+    pub fn note_refusal(&self, failure: &Failure) {
+        self.file.note_interruption(&failure.text);
     }
 
     pub fn send(self) -> Response {

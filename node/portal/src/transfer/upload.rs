@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use axum::Json;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use flotilla_model::SecretDigest;
 use flotilla_session::login::portal::digest_of;
@@ -13,6 +13,7 @@ use flotilla_vfs::VfsError;
 use futures::{Stream, StreamExt};
 use http::{HeaderValue, StatusCode};
 use serde_json::json;
+use sha2::{Digest, Sha256};
 
 use super::digests::{self, Digests};
 use super::headers;
@@ -25,6 +26,8 @@ use crate::sessions::Turn;
 /// The silence after which an upload with a tag ends. Its client has then probably lost the connection, and waits to
 /// resume it.
 const TAGGED_STALL: Duration = Duration::from_secs(30);
+/// Tells a guest what its visit has sent under a name before: `stored`, `unconfirmed` or `other`.
+pub(crate) const SENT_HEADER: &str = "upload-sent";
 
 pub(crate) struct Upload {
     pub path: VPath,
@@ -43,7 +46,23 @@ pub(crate) struct Upload {
 /// The proof of a stored file.
 pub(crate) struct Stored {
     pub size: u64,
-    pub sha256: String,
+    pub sha256: [u8; 32],
+    /// Whether an earlier request of the guest has stored it.
+    pub is_repeat: bool,
+}
+
+impl Stored {
+    fn answer(&self, path: &VPath) -> Response {
+        let name = String::from_utf8_lossy(path.name());
+        let sha256 = hex::encode(self.sha256);
+        let proof = json!({ "message": "stored", "name": name, "size": self.size, "sha256": sha256 });
+
+        let mut response = (StatusCode::CREATED, Json(proof)).into_response();
+        if self.is_repeat {
+            response.headers_mut().insert(SENT_HEADER, HeaderValue::from_static("stored"));
+        }
+        response
+    }
 }
 
 impl Upload {
@@ -76,7 +95,8 @@ impl Upload {
     pub fn planned(call: &Call, path: &VPath) -> Outcome<Upload> {
         let total = headers::number(call.header("upload-length"));
         require(total.is_some(), "Upload-Tag needs Upload-Length, the size of the whole file")?;
-        Ok(Upload { tag: tag_of(call), total, ..Upload::new(path.clone()) })
+        let digests = Digests::of(&call.head.headers, true)?;
+        Ok(Upload { tag: tag_of(call), total, digests, ..Upload::new(path.clone()) })
     }
 
     /// Reads the head of an upload. A header that restricts it is either honoured or refused.
@@ -105,7 +125,7 @@ impl Upload {
         let digests = Digests::of(&call.head.headers, offset == 0)?;
         // Without either, the rest of another file of that size would be joined to the kept part.
         let why = "a resumed upload needs the Upload-Tag of its first request, or a Repr-Digest with sha-256";
-        require(offset == 0 || !tag.is_empty() || digests.cover_file(), why)?;
+        require(offset == 0 || !tag.is_empty() || digests.of_file().is_some(), why)?;
 
         Ok(Upload {
             path: path.clone(),
@@ -119,23 +139,61 @@ impl Upload {
         })
     }
 
+    pub fn announced_sha256(&self) -> Option<&[u8]> {
+        self.digests.of_file()
+    }
+
     /// Returns what a later request must repeat to continue this upload.
     pub fn identity(&self) -> SecretDigest {
         digest_of(&[format!("{:?} ", self.total).as_bytes(), &self.tag].concat())
     }
 
     /// Answers whether the upload can begin, and where.
-    pub async fn plan(&self, session: &Session) -> Outcome {
-        let plan = session.plan_upload(&self.path.absolute(), self.total.unwrap_or(0), self.identity()).await?;
+    pub async fn plan(&self, call: &Call, session: &Session) -> Outcome {
+        let path = self.path.absolute();
+        let plan = session.plan_upload(&path, self.total.unwrap_or(0), self.identity()).await;
+
+        // The page sends no PUT after a refusal. It only waits if its own earlier request still holds the file.
+        if let Err(error) = &plan
+            && call.is_from_browser()
+            && !matches!(error, FileError::UploadTaken | FileError::Storage(VfsError::BeingWritten))
+        {
+            session.report_refused_upload(&path, error).await;
+        }
+
+        let plan = plan?;
         let headers = [("upload-offset", plan.offset.to_string()), ("upload-replaces", plan.replaces.to_string())];
         Ok((StatusCode::NO_CONTENT, headers).into_response())
     }
 
     pub async fn store_body(self, call: &Call, turn: &Turn, guest: Option<Use<'_>>) -> Outcome {
-        let name = String::from_utf8_lossy(self.path.name()).into_owned();
-        let Stored { size, sha256 } = self.store(turn, guest, call.content()).await?;
-        let proof = json!({ "message": "stored", "name": name, "size": size, "sha256": sha256 });
-        Ok((StatusCode::CREATED, Json(proof)).into_response())
+        let path = self.path.clone();
+        Ok(self.store(turn, guest, call.content()).await?.answer(&path))
+    }
+
+    /// Answers a guest who announces the file that it has stored at `path`. The body is read but not stored, because
+    /// the digest may be that of an older version. `limit` is the link's, in bytes.
+    pub async fn check_repeat(&mut self, call: &Call, turn: &Turn, path: &VPath, limit: u64) -> Outcome {
+        if self.offset > 0 {
+            let text = "no part is kept, because the file is stored";
+            return Err(Failure::new(StatusCode::CONFLICT, text).with_header("upload-offset", 0));
+        }
+        turn.take_slot().await?;
+
+        let mut digests = std::mem::take(&mut self.digests);
+        let mut content = pin!(call.content());
+        let mut hasher = Sha256::new();
+        let mut size = 0;
+        while let Some(chunk) = next_chunk(&mut content, TAGGED_STALL).await? {
+            size += chunk.len() as u64;
+            require(size <= limit, digests::MISMATCH)?;
+            hasher.update(&chunk);
+            digests.update(&chunk);
+        }
+
+        let sha256: [u8; 32] = hasher.finalize().into();
+        require(digests.hold(&sha256), digests::MISMATCH)?;
+        Ok(Stored { size, sha256, is_repeat: true }.answer(path))
     }
 
     /// Opens the file before it reads `content`, and publishes it only after the last byte.
@@ -163,30 +221,50 @@ impl Upload {
         };
 
         let digests = std::mem::take(&mut self.digests);
-        let (failure, has_ended) = match self.receive(&*file, guest.as_ref(), digests, content).await {
-            Ok(stored) => match file.close().await {
-                Ok(()) => return Ok(stored),
-                // After any other failure, the file may stand.
-                Err(error @ (FileError::RefusedByHook | FileError::QuotaExceeded(_) | FileError::Exists)) => {
-                    (self.explain(session, error).await, true)
-                }
-                Err(error) => return Err(self.explain(session, error).await),
-            },
+        let outcome = match self.receive(&*file, guest.as_ref(), digests, content).await {
+            Ok(stored) if stored.is_repeat => {
+                file.reject("the guest has sent this file before, so it is not stored again").await;
+                Ok(stored)
+            }
+            Ok(stored) => return self.publish(session, &*file, guest.as_ref(), stored).await,
             Err(Unfinished::Interrupted(failure)) => {
                 file.note_interruption(&failure.text);
                 file.abandon().await;
-                (failure, false)
+                Err(failure)
             }
             Err(Unfinished::Wrong(why)) => {
                 file.reject(why).await;
-                (Failure::invalid(why), false)
+                Err(Failure::invalid(why))
             }
         };
 
         if let Some(guest) = &guest {
-            guest.give_back(has_ended).await;
+            guest.give_back(false).await;
         }
-        Err(failure)
+        outcome
+    }
+
+    async fn publish(
+        &self,
+        session: &Session,
+        file: &dyn OpenFile,
+        guest: Option<&Use<'_>>,
+        stored: Stored,
+    ) -> Outcome<Stored> {
+        let Err(error) = file.close().await else {
+            if let Some(guest) = guest {
+                guest.settle(&self.path, &stored.sha256, true).await;
+            }
+            return Ok(stored);
+        };
+
+        // After any other failure, the file may stand.
+        let is_refused = matches!(error, FileError::RefusedByHook | FileError::QuotaExceeded(_) | FileError::Exists);
+        if is_refused && let Some(guest) = guest {
+            guest.settle(&self.path, &stored.sha256, false).await;
+            guest.give_back(true).await;
+        }
+        Err(self.explain(session, error).await)
     }
 
     async fn receive(
@@ -201,8 +279,7 @@ impl Upload {
         }
         let (mut content, mut size) = (pin!(content), self.offset);
         let stall = if self.tag.is_empty() { Duration::MAX } else { TAGGED_STALL };
-        let stalled = |_| Failure::new(StatusCode::REQUEST_TIMEOUT, "no data has come for too long");
-        while let Some(chunk) = tokio::time::timeout(stall, content.next()).await.map_err(stalled)?.transpose()? {
+        while let Some(chunk) = next_chunk(&mut content, stall).await? {
             let end = size + chunk.len() as u64;
             if self.total.is_some_and(|total| end > total) {
                 return Err(Unfinished::Wrong("the body is longer than announced"));
@@ -222,10 +299,11 @@ impl Upload {
             // SFTPGo stores the file even if the user may not set times.
             let _ = file.set_stat(SetStat { times: Some((time, time)), ..SetStat::default() }).await;
         }
-        if let Some(guest) = guest {
-            guest.end().await?;
-        }
-        Ok(Stored { size, sha256: hex::encode(sha256) })
+        let is_repeat = match guest {
+            Some(guest) => !guest.claim(&self.path, &sha256).await?,
+            None => false,
+        };
+        Ok(Stored { size, sha256, is_repeat })
     }
 
     /// Returns the bytes that are kept for this upload. Fails while another request writes it.
@@ -247,6 +325,14 @@ impl Upload {
             other => other.into(),
         }
     }
+}
+
+async fn next_chunk(
+    content: &mut (impl Stream<Item = Outcome<Bytes>> + Unpin),
+    stall: Duration,
+) -> Outcome<Option<Bytes>> {
+    let stalled = |_| Failure::new(StatusCode::REQUEST_TIMEOUT, "no data has come for too long");
+    tokio::time::timeout(stall, content.next()).await.map_err(stalled)?.transpose()
 }
 
 /// Refuses the other ways in which clients announce a part. That part would be stored as the whole file.

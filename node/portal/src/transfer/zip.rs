@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::body::Body;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
@@ -53,32 +53,53 @@ struct Writer {
     sent: Vec<Box<dyn SentFile>>,
 }
 
-/// Sends a tree. The names in the archive are relative to `base`.
+/// An archive that has passed its checks, and of which nothing is sent yet.
+pub(crate) struct Archive {
+    /// The folder to which the names in the archive are relative.
+    base: VPath,
+    pub tree: Tree,
+    is_sent: Arc<AtomicBool>,
+}
+
 pub(crate) async fn send(call: &Call, turn: &Arc<Turn>, base: &VPath, tree: Tree) -> Outcome {
-    turn.take_slot().await?;
+    Ok(Archive::prepare(turn, base, tree).await?.send(call, turn))
+}
 
-    let mut bytes = 0_u64;
-    for entry in &tree.entries {
-        let size = check(turn.session(), base, entry).await.map_err(|failure| Failure::at(&entry.path, failure))?;
-        bytes = bytes.saturating_add(size);
-    }
-    turn.session().check_transfer_bytes(Direction::Download, bytes.max(1)).await?;
+impl Archive {
+    pub async fn prepare(turn: &Turn, base: &VPath, tree: Tree) -> Outcome<Archive> {
+        turn.take_slot().await?;
 
-    let stem = if base.is_root() { b"files" } else { base.name() };
-    let headers = [
-        ("content-type", "application/zip".to_owned()),
-        ("content-disposition", path::attachment(&[stem, b".zip"].concat())),
-    ];
-    if call.method() == "HEAD" {
-        // A stream keeps the length unknown.
-        return Ok((headers, Body::from_stream(futures::stream::empty::<Outcome<Bytes>>())).into_response());
+        let mut bytes = 0_u64;
+        for entry in &tree.entries {
+            let checked = check(turn.session(), base, entry).await;
+            bytes = bytes.saturating_add(checked.map_err(|failure| tree.failure_at(&entry.path, failure))?);
+        }
+        turn.session().check_transfer_bytes(Direction::Download, bytes.max(1)).await?;
+
+        Ok(Archive { base: base.clone(), tree, is_sent: Arc::default() })
     }
 
-    let (pieces, received) = mpsc::channel(1);
-    let is_sent = Arc::new(AtomicBool::new(false));
-    let writing = write_all(Arc::clone(turn), base.clone(), tree, pieces, Arc::clone(&is_sent));
-    call.portal.shutdown.tasks.spawn(writing.in_current_span());
-    Ok((headers, body(received, is_sent)).into_response())
+    /// Runs `remedy` after the response, unless all of it was sent.
+    pub fn if_broken(&self, turn: &Turn, remedy: impl Future<Output = ()> + Send + 'static) {
+        download::unless_sent(turn, &self.is_sent, remedy);
+    }
+
+    pub fn send(self, call: &Call, turn: &Arc<Turn>) -> Response {
+        let stem = if self.base == self.tree.top { b"files" } else { self.base.name() };
+        let headers = [
+            ("content-type", "application/zip".to_owned()),
+            ("content-disposition", path::attachment(&[stem, b".zip"].concat())),
+        ];
+        if call.method() == "HEAD" {
+            // A stream keeps the length unknown.
+            return (headers, Body::from_stream(futures::stream::empty::<Outcome<Bytes>>())).into_response();
+        }
+
+        let (pieces, received) = mpsc::channel(1);
+        let body = body(received, Arc::clone(&self.is_sent));
+        call.portal.shutdown.tasks.spawn(write_all(Arc::clone(turn), self, pieces).in_current_span());
+        (headers, body).into_response()
+    }
 }
 
 /// Refuses beforehand what would break the archive, so that the client learns why. Returns the entry's size.
@@ -137,7 +158,8 @@ fn body(received: mpsc::Receiver<Piece>, is_sent: Arc<AtomicBool>) -> Body {
     Body::from_stream(pieces)
 }
 
-async fn write_all(turn: Arc<Turn>, base: VPath, tree: Tree, pieces: mpsc::Sender<Piece>, is_sent: Arc<AtomicBool>) {
+async fn write_all(turn: Arc<Turn>, archive: Archive, pieces: mpsc::Sender<Piece>) {
+    let Archive { base, tree, is_sent } = archive;
     let session = Arc::clone(turn.session());
     let mut writer = Writer { session, pending: Pending::default(), pieces, sent: Vec::new() };
 

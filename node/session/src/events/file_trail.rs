@@ -13,6 +13,8 @@ const MAX_FOLDERS_ABOVE: usize = 8;
 /// The number of later events at a name after which nobody knows which file is there.
 const MAX_LATER_EVENTS: usize = 1_000;
 const MAX_DOUBTS: usize = 100;
+/// The most users near a folder that are looked at. With more, any of them may have changed its files.
+pub(crate) const MAX_NEIGHBOURS: usize = 1_000;
 /// The number of a path's newest events among which its last change is looked for.
 const EVENTS_PER_STEP: usize = 8;
 /// How much later than its outcome a storage's clock may date a file's last change.
@@ -93,7 +95,12 @@ pub(crate) async fn has_changed_since(history: &History, state: &Arc<State>, eve
     // Other users see the file under other paths.
     let place = FilePlace::in_event(file, path);
     let name = text::path(path.rsplit(|byte| *byte == b'/').next().unwrap_or(path));
-    let others = Vec::from_iter(state.users_near(file.locate(path).0).filter(|other| other.username != user.username));
+    let others = state.users_near(file.locate(path).0).filter(|other| other.username != user.username);
+    let others = Vec::from_iter(others.take(MAX_NEIGHBOURS));
+    if others.len() == MAX_NEIGHBOURS {
+        return true;
+    }
+
     for other in others {
         let filter = EventFilter { name: name.clone(), ..filter_for(other, b"", &CHANGES) };
         let is_meant = |later: &Event| is_own_change(later, other) && concerns(later, place);
@@ -215,7 +222,7 @@ pub(super) async fn newest_before(
     history.collect(state, search).await.events
 }
 
-pub(super) fn filter_for(user: &User, path: &[u8], kinds: &[&str]) -> EventFilter {
+pub(crate) fn filter_for(user: &User, path: &[u8], kinds: &[&str]) -> EventFilter {
     EventFilter {
         username: user.username.to_string(),
         path: text::path(path),

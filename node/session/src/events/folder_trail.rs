@@ -4,18 +4,20 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use flotilla_archive::{History, Search};
-use flotilla_model::event::EventKind;
+use flotilla_model::event::{Detail, EventKind};
 use flotilla_model::{
     Automation, Event, FileStatus, FileVerb, FileVersion, Name, Outcome, Root, State, User, WallTime, file_of,
     version_in,
 };
 use flotilla_vfs::FileStat;
 
-use super::file_trail::{CTIME_SLACK_SECONDS, filter_for, is_failed_upload};
+use super::file_trail::{CTIME_SLACK_SECONDS, filter_for, is_failed_upload, newest_before};
 use crate::storages::breaks::{may_be_copy, written_ms};
 
 /// The number of newest events that are read for a folder.
 const MAX_FOLDER_EVENTS: usize = 50_000;
+/// The number of a user's newest dismissals that are read.
+const MAX_DISMISSALS: usize = 1_000;
 
 /// What the history says of the paths in one folder of a user's view.
 pub(crate) struct FolderTrail {
@@ -25,6 +27,8 @@ pub(crate) struct FolderTrail {
     paths: HashMap<Vec<u8>, PathTrail>,
     /// The versions that each automation has delivered, by inode. Each has the second of its outcome.
     delivered: HashMap<(Name, u64), (FileVersion, i64)>,
+    /// The jobs that have ended in doubt, or without success after they had stored a copy. Each has its last outcome.
+    unfinished_jobs: HashMap<(Name, u64), Outcome>,
     /// The wall time in ms at which each file event was logged, by its number.
     times: HashMap<u64, u64>,
 }
@@ -33,6 +37,8 @@ pub(crate) struct FolderTrail {
 struct PathTrail {
     arrival: Option<Arrival>,
     has_failed_since: bool,
+    /// Whether a failure since the arrival is known to have left its bytes at the path.
+    has_partial_file: bool,
     /// The automations that have delivered the file, under this name or an earlier one.
     delivered_by: Vec<Name>,
 }
@@ -65,7 +71,8 @@ pub(crate) enum PastDelivery {
 
 impl FolderTrail {
     pub async fn read(history: &History, state: &Arc<State>, user: &User, folder: &[u8]) -> FolderTrail {
-        let kinds = ["upload", "rename", "file_found", "automation_fired", "automation_notified"];
+        let kinds =
+            ["upload", "rename", "file_found", "automation_fired", "automation_notified", "automation_given_up"];
         let filter = filter_for(user, folder, &kinds);
         let numbers = 1..=state.last_event_number();
         let page =
@@ -79,11 +86,18 @@ impl FolderTrail {
             complete_since: gap_ends.chain(oldest_read).max().unwrap_or(WallTime(0)),
             paths: HashMap::new(),
             delivered: HashMap::new(),
+            unfinished_jobs: HashMap::new(),
             times: HashMap::new(),
         };
 
         for event in events.iter().rev().filter(|event| event.index >= user.incarnation) {
             trail.add(event);
+        }
+
+        // The dismissal of a waiting job names no path.
+        let filter = filter_for(user, b"", &["automation_dismissed"]);
+        for event in newest_before(history, state, filter, state.last_event_number() + 1, MAX_DISMISSALS).await {
+            trail.add(&event);
         }
         trail
     }
@@ -91,6 +105,14 @@ impl FolderTrail {
     fn add(&mut self, event: &Event) {
         let version = version_in(&event.details);
         if let EventKind::Automation { name, report } = &event.fact {
+            let job = (name.clone(), report.job);
+            let has_stored = !report.copied_to.is_empty() || !report.moved_to.is_empty();
+            if matches!(report.outcome, Outcome::Copied | Outcome::Moved) {
+                self.unfinished_jobs.remove(&job);
+            } else if has_stored || report.outcome == Outcome::Unknown {
+                self.unfinished_jobs.insert(job, report.outcome);
+            }
+
             if let Some(version) = version.filter(|_| matches!(report.outcome, Outcome::Copied | Outcome::Called)) {
                 let second = (event.wall.0 / 1_000).cast_signed();
                 self.delivered.insert((name.clone(), version.inode), (version, second));
@@ -118,8 +140,10 @@ impl FolderTrail {
             let size = version.map(|version| version.size).or(uploaded);
             let root = file.locate(file_of(file)).0.clone();
             let arrival = Arrival { number: event.number, wall: event.wall, root, version, size };
-            *known = PathTrail { arrival: Some(arrival), has_failed_since: false, delivered_by };
-        } else if is_failed_upload(event) || matches!(event.fact, EventKind::FileFound { .. }) {
+            *known = PathTrail { arrival: Some(arrival), delivered_by, ..PathTrail::default() };
+        } else if matches!(event.fact, EventKind::FileFound { .. }) || event.details.contains(&Detail::Partial) {
+            known.has_partial_file = true;
+        } else if is_failed_upload(event) {
             known.has_failed_since = true;
         }
     }
@@ -170,8 +194,25 @@ impl FolderTrail {
 
     /// Returns whether the file is what a failed upload has written in place.
     pub fn is_unfinished(&self, path: &[u8], file: &FileStat) -> bool {
-        let Some(known) = self.paths.get(path).filter(|known| known.has_failed_since) else { return false };
-        known.arrival.as_ref().is_none_or(|arrival| arrival.size.is_some_and(|size| size != file.size))
+        let Some(known) = self.paths.get(path) else { return false };
+        let is_other_file =
+            known.arrival.as_ref().is_none_or(|arrival| arrival.size.is_some_and(|size| size != file.size));
+        known.has_partial_file || known.has_failed_since && is_other_file
+    }
+
+    /// Returns whether another job for the file could repeat a delivery of its last one. With `has_job`, that job is only
+    /// given up. It then knows the copies that it has stored, but not those in doubt.
+    pub fn may_be_delivered(
+        &self,
+        automation: &Automation,
+        path: &[u8],
+        root: &Root,
+        file: &FileStat,
+        has_job: bool,
+    ) -> bool {
+        let Some(job) = self.arrival_at(path) else { return false };
+        let Some(outcome) = self.unfinished_jobs.get(&(automation.name.clone(), job)) else { return false };
+        self.likeness(path, root, file) != Likeness::Other && (*outcome == Outcome::Unknown || !has_job)
     }
 
     /// Returns whether the automation has copied this very file, or has called its receiver for it.
@@ -190,7 +231,7 @@ impl FolderTrail {
             _ => {}
         }
 
-        let arrival = self.arrival(path).filter(|_| likeness == Likeness::Same);
+        let arrival = if likeness == Likeness::Same { self.arrival(path) } else { None };
         let came_ms = arrival.map_or(written_ms(file), |arrival| arrival.wall.0.cast_signed());
         let earliest_ms = came_ms.max(automation.created_at.cast_signed());
         if earliest_ms < self.complete_since.0.cast_signed() { PastDelivery::Unknown } else { PastDelivery::NotDone }

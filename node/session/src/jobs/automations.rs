@@ -12,6 +12,7 @@ mod mail;
 mod order;
 mod queue;
 mod run;
+mod setbacks;
 pub mod thresholds;
 mod user_folder;
 

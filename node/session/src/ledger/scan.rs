@@ -277,6 +277,18 @@ impl Inner {
         Ok(Amount::of(usage.bytes, usage.files))
     }
 
+    /// Removes the copies of automations that no job will publish (protocol rule 23.14). After a restore, they may be the
+    /// saved cluster's.
+    async fn sweep_hidden_copies(&self, row: &Account, guard: &GuardRef) -> VfsResult<()> {
+        let state = self.cluster.state();
+        if state.removals_are_stopped() {
+            return Ok(());
+        }
+
+        let is_needed = Box::new(move |name: &str| state.needs_hidden_copy(name));
+        self.storage_of(row).await?.sweep_hidden_copies(row.id.0, is_needed, guard).await
+    }
+
     /// Runs one scan. It removes the staged uploads of ended leases, announces the scan in the Raft log, counts the
     /// files and commits the result.
     async fn scan(self: &Arc<Self>, state: &State, row: &Account, lease: Arc<Lease>) -> Result<(), VfsError> {
@@ -288,6 +300,7 @@ impl Inner {
             return Err(VfsError::Invalid("account is in use, or a dead epoch may still write"));
         }
         self.remove_unnoted_parts(row, &guard).await?;
+        self.sweep_hidden_copies(row, &guard).await?;
         if state.scan_obstacle(row, row.forced).is_some() {
             return self.scan_in_use(row.id, &lease, &guard).await;
         }

@@ -58,6 +58,25 @@ pub fn dropped_name(name: &[u8], visit: &[u8; 16]) -> Vec<u8> {
     [stem, format!("-{:012x}", u128::from_be_bytes(*visit) >> 80).as_bytes(), rest].concat()
 }
 
+/// Returns the path of a dropped file without the mark of its visit, if it has one.
+pub(crate) fn sent_path(link: &Link, stored: &[u8]) -> Option<Vec<u8>> {
+    if link.spec.kind != LinkKind::Drop {
+        return None;
+    }
+
+    let below = stored.strip_prefix(link.spec.path.as_slice())?;
+    let below = below.strip_prefix(b"/").unwrap_or(below);
+    let (stem, _) = split(below.split(|byte| *byte == b'/').next()?);
+
+    let mark = &stem[stem.len().checked_sub(MARK_BYTES)?..];
+    if mark[0] != b'-' || !mark[1..].iter().all(u8::is_ascii_hexdigit) {
+        return None;
+    }
+
+    let end = stored.len() - below.len() + stem.len();
+    Some([&stored[..end - MARK_BYTES], &stored[end..]].concat())
+}
+
 /// Splits a name before its first dot. A leading dot belongs to the stem.
 fn split(name: &[u8]) -> (&[u8], &[u8]) {
     name.split_at(name.iter().skip(1).position(|byte| *byte == b'.').map_or(name.len(), |at| at + 1))

@@ -50,7 +50,7 @@ pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use name_state::Found;
 pub(crate) use notes::{replaced_file, target_of};
-pub(crate) use pending::pending_files_at;
+pub(crate) use pending::{claim_mark, is_jobs_side_name, pending_files_at};
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
 
@@ -169,6 +169,11 @@ impl MountState {
 
     pub fn has_hard_links(&self) -> bool {
         self.storage.storage.capability().hard_links
+    }
+
+    /// Returns whether a file gets a free name by a link and an unlink, as on NFS (protocol rule 8.9).
+    pub fn renames_by_link(&self) -> bool {
+        !self.storage.storage.capability().no_replace
     }
 
     pub fn is_home(&self) -> bool {

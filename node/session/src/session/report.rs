@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use flotilla_model::command::{FileReport, FilesCommand};
 use flotilla_model::event::Detail;
-use flotilla_model::level::FULL_HISTORY;
+use flotilla_model::level::{FULL_HISTORY, LINK_HISTORY};
 use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, Trigger, version_in};
 
 use super::{Session, announcements};
@@ -12,6 +12,7 @@ use crate::events::actions::{self, HookCall};
 use crate::events::journal::MAX_QUEUED;
 use crate::files::FileError;
 use crate::files::path::VPath;
+use crate::rules::guest;
 use crate::session::mount::Line;
 
 /// The kind of channel that a request came through. One connection can carry all three.
@@ -132,7 +133,14 @@ impl Session {
         self.await_event(if is_strict { position } else { position.saturating_sub(MAX_QUEUED) }).await
     }
 
-    fn add_to_journal(&self, report: FileReport) -> u64 {
+    fn add_to_journal(&self, mut report: FileReport) -> u64 {
+        if let Some(link) = self.connection.link.get()
+            && report.event.verb == FileVerb::Upload
+            && self.state().feature_level() >= LINK_HISTORY
+        {
+            report.details.extend(guest::sent_path(link, &report.event.path).map(Detail::SentAs));
+        }
+
         let position = self.services.journal.add(report);
         self.last_event.fetch_max(position, Ordering::Relaxed);
         position

@@ -46,7 +46,10 @@ impl Storages {
 
     async fn submit_copy(&self, state: &StorageState, known: Option<u64>) -> Result<(), String> {
         let found = state.storage.copy_id().await.map_err(|error| format!("its folder cannot be read: {error}"))?;
-        let Some(copy_id) = found.filter(|_| found != known) else { return Ok(()) };
+        let Some(copy_id) = found else { return Ok(()) };
+        if known == Some(copy_id) {
+            return Ok(());
+        }
 
         self.submit(Command::StorageOpened { name: state.name.clone(), copy_id }).await?;
         if known.is_some() {

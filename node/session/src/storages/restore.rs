@@ -18,7 +18,10 @@ impl Storages {
         // A restored cluster has not adopted a storage that it has found empty.
         let place = self.by_name.get(name);
         let before = self.cluster.state();
-        if let Some(place) = place.filter(|_| before.expects_files_in(name) && before.storage(name).is_none()) {
+        if let Some(place) = place
+            && before.expects_files_in(name)
+            && before.storage(name).is_none()
+        {
             if !force {
                 return self.usable(name).await.map(drop).map_err(|error| error.to_string());
             }

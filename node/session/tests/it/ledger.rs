@@ -78,7 +78,7 @@ async fn a_removed_file_makes_room_for_the_next_at_a_full_quota() {
     first.give_back();
     let second = account.charge();
     let refused = second.raise(1, 1, &NoGuard::shared()).await.unwrap_err();
-    assert!(matches!(&refused, QuotaError::Exceeded(text) if text.contains("10485760")), "{refused}");
+    assert!(matches!(&refused, QuotaError::Exceeded(text) if text.contains("limit is 10 MiB")), "{refused}");
     second.give_back();
     let measuring = account.begin_capture();
     let inode = InodeName { inode: 7, birth_ns: 1 };

@@ -193,6 +193,18 @@ impl Root for EncryptedRoot {
         self.inner.hard_link(from, to, durability, guard).await
     }
 
+    async fn hidden_copy(&self, name: &str, guard: &GuardRef) -> VfsResult<HiddenCopy> {
+        self.inner.hidden_copy(name, guard).await
+    }
+
+    async fn publish_hidden_copy(&self, name: &str, to: &[u8], epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.publish_hidden_copy(name, to, epoch, guard).await
+    }
+
+    async fn remove_hidden_copy(&self, name: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn CapturedFile>> {
+        self.inner.remove_hidden_copy(name, epoch, guard).await.map(sizes::captured).map_err(sizes::error)
+    }
+
     async fn space(&self, guard: &GuardRef) -> VfsResult<Space> {
         self.inner.space(guard).await
     }

@@ -174,6 +174,10 @@ impl StagedUpload for Upload {
         self.inner.retarget(path, guard).await
     }
 
+    async fn hide_as(&self, name: &str, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.hide_as(name, guard).await
+    }
+
     async fn publish(&self, durability: Durability, guard: &GuardRef) -> ReplaceResult {
         let mut state = self.state().await?;
         state.is_over = true;

@@ -8,8 +8,8 @@ use std::time::Instant;
 use async_trait::async_trait;
 
 use crate::{
-    CapturedFile, Dir, Durability, File, FileStat, GuardRef, Lookup, OpenHow, Root, SetStat, Space, StagedUpload,
-    VfsError, VfsResult, Writers,
+    CapturedFile, Dir, Durability, File, FileStat, GuardRef, HiddenCopy, Lookup, OpenHow, Root, SetStat, Space,
+    StagedUpload, VfsError, VfsResult, Writers,
 };
 
 use super::Shared;
@@ -255,6 +255,23 @@ impl Root for LocalRoot {
         let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
         self.run(durability, move || root.get(&guard)?.hard_link(&from, &to, durability, &guard)).await
+    }
+
+    async fn hidden_copy(&self, name: &str, guard: &GuardRef) -> VfsResult<HiddenCopy> {
+        let (root, name, guard) = owned_args(self, name.as_bytes(), guard);
+        self.io().run_blocking(move || root.get(&guard)?.hidden_copy(&name, &guard)).await
+    }
+
+    async fn publish_hidden_copy(&self, name: &str, to: &[u8], epoch: u64, guard: &GuardRef) -> VfsResult<()> {
+        let (root, name, guard) = owned_args(self, name.as_bytes(), guard);
+        let to = to.to_vec();
+        self.io().run_blocking(move || root.get(&guard)?.publish_hidden_copy(&name, &to, epoch, &guard)).await
+    }
+
+    async fn remove_hidden_copy(&self, name: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn CapturedFile>> {
+        let (root, name, guard) = owned_args(self, name.as_bytes(), guard);
+        let remove = move || root.get(&guard)?.deliveries(&guard)?.remove(&name, epoch, Durability::Close, &guard);
+        self.io().run_blocking(remove).await
     }
 
     async fn space(&self, guard: &GuardRef) -> VfsResult<Space> {

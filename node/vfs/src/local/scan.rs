@@ -1,13 +1,14 @@
 //! Counts the usage of a root and its staging folders (protocol rules 7.2 and 7.3).
 
+use std::os::fd::OwnedFd;
+
 use crate::{GuardRef, Usage, UsageInUse, VfsResult};
 
-use super::Shared;
 use super::internal_dir::enter;
 use super::open_root::find_root;
-use super::parts;
 use super::system::{guarded, identity, stat_of};
 use super::walk::{Counter, walk};
+use super::{Shared, deliveries, parts};
 
 /// How many inodes a scan remembers while sessions may be moving files, to count each only once. Further files may be
 /// counted twice.
@@ -19,7 +20,7 @@ pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) 
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
     let mut counter = Counter::new(shared.counted, 0);
     walk_staging(shared, account, &mut counter, guard)?;
-    walk_parts(shared, account, &mut counter, guard)?;
+    walk_stored(shared, account, &mut counter, guard)?;
     walk_tree(shared, path, &mut counter, guard)?;
     tracing::debug!(storage = shared.name, account, path, usage = ?counter.usage, "scanned");
     Ok(counter.usage)
@@ -33,7 +34,7 @@ pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &Gua
     counter.count_apart(true);
     walk_staging(shared, account, &mut counter, guard)?;
     counter.count_apart(false);
-    walk_parts(shared, account, &mut counter, guard)?;
+    walk_stored(shared, account, &mut counter, guard)?;
     walk_tree(shared, path, &mut counter, guard)?;
     counter.count_apart(true);
     walk_staging(shared, account, &mut counter, guard)?;
@@ -43,17 +44,29 @@ pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &Gua
 }
 
 fn walk_staging(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
-    let internal_dir = shared.internal_dir(guard)?;
-    let parts = parts::folder(shared, account, guard)?.map(|parts| stat_of(guard, parts)).transpose()?;
-    match enter(shared.fs_kind, guard, &internal_dir, &account.to_string())? {
-        Some(staging) => walk(shared.fs_kind, staging, parts.as_ref().map(identity), counter, guard),
+    let mut stored = Vec::new();
+    for folder in stored_folders(shared, account, guard)? {
+        stored.push(identity(&stat_of(guard, folder)?));
+    }
+
+    match enter(shared.fs_kind, guard, shared.internal_dir(guard)?, &account.to_string())? {
+        Some(staging) => walk(shared.fs_kind, staging, &stored, counter, guard),
         None => Ok(()),
     }
 }
 
-/// Adds the account's interrupted uploads to `counter`. They use quota as finished files do.
-fn walk_parts(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
-    parts::folder(shared, account, guard)?.map_or(Ok(()), |parts| walk(shared.fs_kind, parts, None, counter, guard))
+/// Returns the account's folders of interrupted uploads and of hidden copies. These use quota as finished files do.
+fn stored_folders(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResult<Vec<OwnedFd>> {
+    let folders = [parts::folder(shared, account, guard)?, deliveries::folder(shared, account, guard)?];
+    Ok(folders.into_iter().flatten().collect())
+}
+
+/// Comes before the tree, so that a scan finds a hidden copy that gets its name meanwhile.
+fn walk_stored(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
+    for folder in stored_folders(shared, account, guard)? {
+        walk(shared.fs_kind, folder, &[], counter, guard)?;
+    }
+    Ok(())
 }
 
 fn walk_tree(shared: &Shared, path: &str, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
@@ -62,7 +75,7 @@ fn walk_tree(shared: &Shared, path: &str, counter: &mut Counter, guard: &GuardRe
         _ => None,
     };
     match find_root(shared, path, guard)? {
-        Some(root) => walk(shared.fs_kind, root, hidden, counter, guard),
+        Some(root) => walk(shared.fs_kind, root, hidden.as_slice(), counter, guard),
         None => Ok(()),
     }
 }

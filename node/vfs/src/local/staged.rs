@@ -389,6 +389,12 @@ impl StagedUpload for Upload {
         self.0.root.shared.io.run_blocking(move || staged.retarget_now(&path, &guard)).await
     }
 
+    async fn hide_as(&self, name: &str, guard: &GuardRef) -> VfsResult<()> {
+        let (staged, guard) = self.0.owned_args(guard);
+        let name = name.as_bytes().to_vec();
+        self.0.root.shared.io.run_blocking(move || staged.hide_as(&name, &guard)).await
+    }
+
     async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         if !self.0.staging.fs_kind.needs_sync(durability) {
             let (staged, guard) = self.0.owned_args(guard);

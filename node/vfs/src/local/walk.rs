@@ -85,11 +85,11 @@ struct Level {
     position: i64,
 }
 
-/// Counts the files under `root`, skipping the folder `hidden`.
+/// Counts the files under `root`, skipping the folders in `hidden`.
 pub(super) fn walk(
     fs_kind: FsKind,
     root: OwnedFd,
-    hidden: Option<Identity>,
+    hidden: &[Identity],
     counter: &mut Counter,
     guard: &GuardRef,
 ) -> VfsResult<()> {
@@ -127,7 +127,7 @@ fn open_names(level: &mut Level) -> &mut Dir {
 fn next_folder(
     fs_kind: FsKind,
     level: &mut Level,
-    hidden: Option<Identity>,
+    hidden: &[Identity],
     counter: &mut Counter,
     guard: &GuardRef,
 ) -> VfsResult<Option<OwnedFd>> {
@@ -149,7 +149,7 @@ fn next_folder(
         let Some(stat) = fs_kind.lstat(guard, folder, name)? else { continue };
         if kind(&stat) != FileKind::Directory {
             counter.add(&stat);
-        } else if hidden != Some(identity(&stat))
+        } else if !hidden.contains(&identity(&stat))
             && let Some(below) = enter_below(fs_kind, folder, name, guard)?
         {
             return Ok(Some(below));

@@ -3,7 +3,9 @@
 mod arrivals;
 mod downloads;
 mod job_sets;
+mod operator;
 mod pending_files;
+mod places;
 mod restore;
 
 pub(super) use self::arrivals::{events_in_doubt, file_event, file_found};
@@ -11,7 +13,7 @@ pub(super) use self::downloads::count_download;
 use self::job_sets::{add, take};
 use super::{Scope, account, open_session, validate};
 use crate::JobState::{GivenUp, Pending, Stuck};
-use crate::command::{AutomationCommand, AutomationStep, MAX_JOBS, OpenSession, QueueStep};
+use crate::command::{AutomationCommand, AutomationStep, MAX_JOBS, MAX_STEPS, OpenSession, QueueStep};
 use crate::event::{Detail, EventKind};
 use crate::level::ORDERED_JOBS;
 use crate::table::Row;
@@ -21,8 +23,6 @@ use crate::*;
 const MAX_RECENT: usize = 10;
 /// The maximum number of a removed automation's rows that are deleted after one log entry.
 const SWEEP_SLICE: usize = 256;
-/// The most refused addresses that one command dismisses.
-const MAX_DISMISSED_ADDRESSES: usize = 1_000;
 
 pub(super) fn apply(
     scope: &mut Scope<'_>,
@@ -42,17 +42,11 @@ pub(super) fn apply(
             }
             scope.put(QueueState { runner: sender, ..run });
         }
-        AutomationStep::Run(queue, step) => {
-            let mut run = scope.state.queue(automation, *queue);
-            if sender.is_none() || run.runner != sender {
-                return Err(overtaken());
-            }
-            run_step(scope, automation, &mut run, step)?;
-            scope.put(run);
-        }
+        AutomationStep::Run(queue, step) => run_steps(scope, automation, sender, *queue, std::slice::from_ref(step))?,
+        AutomationStep::RunAll(queue, steps) => run_steps(scope, automation, sender, *queue, steps)?,
         AutomationStep::Rewritten { from, to } => follow_rewrite(scope, id, *from, *to),
-        AutomationStep::Resend(jobs) => reopen(scope, automation, jobs, Outcome::Resent)?,
-        AutomationStep::Dismiss(jobs) => reopen(scope, automation, jobs, Outcome::Dismissed)?,
+        AutomationStep::Resend(jobs) => return operator::resend(scope, automation, jobs),
+        AutomationStep::Dismiss(jobs) => return operator::dismiss(scope, automation, jobs),
         AutomationStep::File { job, step } => pending_files::step(scope, id, *job, *step)?,
         AutomationStep::Stuck { queue, report } => report_stuck(scope, automation, *queue, report),
         AutomationStep::QueueFiles(reports) => arrivals::queue_existing(scope, automation, reports)?,
@@ -71,7 +65,8 @@ fn follow_rewrite(scope: &mut Scope<'_>, id: &AutomationId, from: u64, to: u64) 
     let Some(job) = newest.find(|job| inode_of(*job) == Some(from)) else { return };
     drop(newest);
 
-    let value = MarkValue::Delivered(Delivered { rewritten_as: Some(to), ..state.delivered(id, job) });
+    let done = Delivered { rewritten_as: Some(to), ..state.delivered(id, job) };
+    let value = MarkValue::of_progress(done, state.publication(id, job).cloned());
     scope.put(AutomationMark { id: id.clone(), subject: job.to_string(), value });
     pending_files::rewritten(scope, id, job, to);
 }
@@ -80,25 +75,40 @@ fn overtaken() -> Refusal {
     validate::invalid("automation", "another node runs it")
 }
 
-fn run_step(
+/// Takes all steps of a queue's runner, or none.
+fn run_steps(
     scope: &mut Scope<'_>,
     automation: &Automation,
-    run: &mut QueueState,
-    step: &QueueStep,
+    sender: Option<(NodeId, Epoch)>,
+    queue: Queue,
+    steps: &[QueueStep],
 ) -> Result<(), Refusal> {
+    let mut run = scope.state.queue(automation, queue);
+    if sender.is_none() || run.runner != sender {
+        return Err(overtaken());
+    }
+
+    let is_too_large = |step: &QueueStep| matches!(step, QueueStep::Finish { jobs, .. } if jobs.len() > MAX_JOBS);
+    if steps.len() > MAX_STEPS || steps.iter().any(is_too_large) {
+        return Err(validate::invalid("jobs", "too many"));
+    }
+
+    for step in steps {
+        run_step(scope, automation, &mut run, step);
+    }
+    scope.put(run);
+    Ok(())
+}
+
+fn run_step(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, step: &QueueStep) {
     match step {
         QueueStep::Release => run.runner = None,
         QueueStep::Advance(through) => run.through = run.through.max(*through),
         QueueStep::Rewind(through) => run.through = run.through.min(*through),
         QueueStep::Problem(text) => run.problem = validate::shortened(text, 512),
         QueueStep::Mark { subject, value, report } => set_mark(scope, automation, run, subject, value, report),
-        QueueStep::Finish { jobs, .. } if jobs.len() > MAX_JOBS => return Err(validate::invalid("jobs", "too many")),
         QueueStep::Finish { jobs, report } => finish(scope, automation, run, jobs, report),
-        QueueStep::Begin(job) => {
-            if let Some(file) = scope.state.pending_file(&run.id, *job) {
-                pending_files::put(scope, PendingFile { has_begun: true, ..PendingFile::clone(file) });
-            }
-        }
+        QueueStep::Begin(job) => pending_files::begin(scope, &run.id, *job),
         QueueStep::Drop(job) => {
             run.problem.clear();
             drop_job(scope, &run.id, *job);
@@ -109,7 +119,6 @@ fn run_step(
             }
         }
     }
-    Ok(())
 }
 
 fn set_mark(
@@ -124,10 +133,10 @@ fn set_mark(
         return;
     }
 
-    if let (Some(MarkValue::Delivered(done)), Ok(job)) = (value, subject.parse())
+    if let (Some(progress @ (MarkValue::Delivered(_) | MarkValue::Publishing(..))), Ok(job)) = (value, subject.parse())
         && scope.state.feature_level() >= ORDERED_JOBS
     {
-        return set_progress(scope, &run.id, job, done.clone());
+        return set_progress(scope, &run.id, job, progress.clone());
     }
 
     match value.clone() {
@@ -140,10 +149,12 @@ fn set_mark(
 }
 
 /// Records what an attempt has done, for its job or for the one that has superseded it.
-fn set_progress(scope: &mut Scope<'_>, id: &AutomationId, job: u64, done: Delivered) {
-    if let Some(heir) = pending_files::heir_of(scope.state, id, job) {
-        scope.put(AutomationMark { id: id.clone(), subject: heir.to_string(), value: MarkValue::Delivered(done) });
+fn set_progress(scope: &mut Scope<'_>, id: &AutomationId, job: u64, value: MarkValue) {
+    let Some(heir) = scope.state.heir_of(id, job) else { return };
+    if matches!(value, MarkValue::Publishing(..)) {
+        pending_files::begin(scope, id, job);
     }
+    scope.put(AutomationMark { id: id.clone(), subject: heir.to_string(), value });
 }
 
 /// Returns whether a mark says something new. Each due time is judged once, and can then become late.
@@ -166,10 +177,10 @@ fn finish(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, 
     };
     if let ([job], Outcome::Copied) = (jobs, report.outcome)
         && scope.state.feature_level() >= ORDERED_JOBS
-        && pending_files::heir_of(scope.state, &id, *job) != Some(*job)
+        && scope.state.heir_of(&id, *job) != Some(*job)
     {
         let done = Delivered { copy: Some(report.copied_to.clone()), ..Delivered::default() };
-        return set_progress(scope, &id, *job, done);
+        return set_progress(scope, &id, *job, MarkValue::Delivered(done));
     }
     if file.as_ref().is_some_and(|file| file.is_delivered) {
         return;
@@ -184,6 +195,11 @@ fn finish(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, 
         add(scope, &id, run.queue, GivenUp, &jobs);
     } else {
         forget_progress(scope, &id, run.queue, &jobs);
+    }
+    // The doubt is reported now, so a resend delivers the file anew.
+    if report.outcome == Outcome::Unknown && scope.state.publication(&id, job).is_some() {
+        let value = MarkValue::Delivered(scope.state.delivered(&id, job));
+        scope.put(AutomationMark { id: id.clone(), subject: job.to_string(), value });
     }
     if report.outcome == Outcome::Mailed {
         run.through = scope.wall.0;
@@ -275,7 +291,9 @@ fn notice_queues(state: &State, automation: &Automation, report: &OutcomeReport)
     automation.spec.notice_queues().filter(|queue| *queue != Queue::Mail || !lacks_recipient).collect()
 }
 
-fn emit(scope: &mut Scope<'_>, automation: &Automation, report: OutcomeReport, details: Vec<Detail>) {
+fn emit(scope: &mut Scope<'_>, automation: &Automation, report: OutcomeReport, mut details: Vec<Detail>) {
+    details.extend(places::of_outcome(scope.state, &report));
+
     let report = Box::new(OutcomeReport { reason: validate::shortened(&report.reason, 512), ..report });
     let fact = EventKind::Automation { name: automation.name.clone(), report };
     scope.event_with(fact, automation.spec.owner.as_ref(), details);
@@ -293,36 +311,6 @@ fn enqueue(scope: &mut Scope<'_>, automation: &Automation, queue: Queue, job: u6
     false
 }
 
-/// Resends or dismisses given-up jobs. Dismissing all of them also forgets the addresses that have refused mail.
-fn reopen(scope: &mut Scope<'_>, automation: &Automation, wanted: &[u64], outcome: Outcome) -> Result<(), Refusal> {
-    let id = &automation.id();
-    let all = Queue::WITH_JOBS.map(|queue| Vec::from_iter(scope.state.jobs(id, queue, GivenUp)));
-    if let Some(job) = wanted.iter().find(|job| all.iter().all(|jobs| jobs.binary_search(job).is_err())) {
-        return Err(Refusal::NameNotFound { name: format!("given-up job {job}") });
-    }
-
-    let mut count = 0;
-    for (queue, all) in Queue::WITH_JOBS.into_iter().zip(&all) {
-        let selected = if wanted.is_empty() { all } else { wanted };
-        count += match outcome {
-            Outcome::Resent => resend(scope, id, queue, selected),
-            _ => dismiss(scope, id, queue, selected),
-        };
-    }
-
-    if outcome == Outcome::Dismissed && wanted.is_empty() {
-        let refusals = scope.state.automation_marks(id).filter(|mark| matches!(mark.value, MarkValue::Refused(_)));
-        for key in Vec::from_iter(refusals.take(MAX_DISMISSED_ADDRESSES).map(|mark| mark.key())) {
-            scope.beside_budget(|scope| scope.remove::<AutomationMark>(&key));
-        }
-    }
-
-    if count > 0 {
-        emit(scope, automation, OutcomeReport { outcome, count, ..OutcomeReport::default() }, Vec::new());
-    }
-    Ok(())
-}
-
 fn resend(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, jobs: &[u64]) -> u64 {
     let jobs = take(scope, id, queue, GivenUp, jobs);
     add(scope, id, queue, Pending, &jobs);
@@ -333,13 +321,6 @@ fn resend(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, jobs: &[u64]) 
             pending_files::put(scope, PendingFile { is_placeholder: false, ..PendingFile::clone(file) });
         }
     }
-    jobs.len() as u64
-}
-
-fn dismiss(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, jobs: &[u64]) -> u64 {
-    let jobs = take(scope, id, queue, GivenUp, jobs);
-    forget_progress(scope, id, queue, &jobs);
-    pending_files::release(scope, id, &jobs);
     jobs.len() as u64
 }
 

@@ -1,5 +1,6 @@
 //! Issues and ends tickets, and changes a user's own credentials (protocol section 24).
 
+mod drops;
 mod links;
 pub(super) mod setup;
 pub(super) mod uses;
@@ -42,10 +43,15 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PortalCommand) -> Reply {
         PortalStep::RevokeLink(id) => links::revoke(scope, user, *id),
         PortalStep::BeginTransfer { link, transfer } => uses::begin_transfer(scope, user, *link, transfer),
         PortalStep::EndTransfer { link, transfer } => uses::end_transfer(scope, user, *link, transfer),
+        PortalStep::RecordRefusal { link, reason } => Ok(links::record_refusal(scope, user, *link, reason)),
+        PortalStep::EndDrop { link, transfer, file } => drops::end(scope, user, *link, transfer, *file),
+        PortalStep::SettleDrop { link, file, is_stored } => drops::settle(scope, user, *link, *file, *is_stored),
         PortalStep::MakeRoom => Ok(links::make_room(scope, user)),
         PortalStep::EndLink(id) => links::end(scope, user, *id),
         PortalStep::ReturnUse { link, transfer } => uses::return_use(scope, user, *link, transfer.as_ref()),
         PortalStep::PassUse { link, from, to, is_shared } => uses::pass_use(scope, user, *link, from, to, *is_shared),
+        PortalStep::BeginArchive { link, files } => uses::begin_archive(scope, user, *link, files),
+        PortalStep::LeaveArchive { link, files } => uses::leave_archive(scope, user, *link, files),
         PortalStep::SpendFolder(link) => uses::spend_folder(scope, user, *link),
         PortalStep::OpenSetup { needs_password, needs_codes, hours } => {
             setup::open(scope, user, *needs_password, *needs_codes, *hours)
@@ -181,7 +187,7 @@ pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
     scope.remove::<crate::Setup>(username);
     scope.remove::<ScriptTokens>(username);
     let Some(row) = scope.remove::<PortalUser>(username) else { return };
-    scope.beside_budget(|scope| row.links.iter().for_each(|id| _ = scope.remove::<Link>(id)));
+    scope.beside_budget(|scope| row.links.iter().for_each(|id| links::remove_rows(scope, *id)));
 }
 
 /// Returns whether the ticket or the link that a new session may name is valid, and no setup stops the session.

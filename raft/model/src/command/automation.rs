@@ -7,6 +7,8 @@ use crate::{AutomationId, MarkValue, OutcomeReport, Queue, SessionId};
 
 /// The maximum number of jobs in one command, and so in one mail.
 pub const MAX_JOBS: usize = 20_000;
+/// The maximum number of a runner's steps in one command, and so of the jobs in one batch.
+pub const MAX_STEPS: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutomationCommand {
@@ -24,7 +26,7 @@ pub enum AutomationStep {
     Rewritten { from: u64, to: u64 },
     /// Makes given-up jobs pending again. An empty list stands for all.
     Resend(Vec<u64>),
-    /// Forgets given-up jobs. An empty list stands for all.
+    /// Ends given-up or waiting jobs. An empty list stands for all given-up ones.
     Dismiss(Vec<u64>),
     /// Records what a session does at the name of a job's file. Apply refuses it if the job has ended.
     File { job: u64, step: FileStep },
@@ -32,6 +34,8 @@ pub enum AutomationStep {
     Stuck { queue: Queue, report: Box<OutcomeReport> },
     /// Queues jobs for files that exist. Each comes with its [rank](crate::PendingFile::rank), unless it goes last.
     QueueFiles(Vec<(FileReport, Option<u64>)>),
+    /// Like [`Self::Run`], for the steps of several jobs in their order.
+    RunAll(Queue, Vec<QueueStep>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,10 @@
 //! Upper bounds on the number of state rows that a command touches, computed from the command alone. Proposers use them
 //! to decide how many commands fit into one log entry.
 
-use super::PortalStep::{BeginTransfer, EndTransfer, IssueTicket, IssueToken, PassUse, ReturnUse, SpendFolder};
+use super::PortalStep::{
+    BeginArchive, BeginTransfer, EndDrop, EndTransfer, IssueTicket, IssueToken, LeaveArchive, PassUse, ReturnUse,
+    SettleDrop, SpendFolder,
+};
 use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
 use crate::apply::{MAX_NODES, MAX_SECRETS};
 
@@ -31,6 +34,7 @@ const FILE_ITEM: u64 = 3 + 2 * EVENT;
 
 // The most expensive commands whose cost grows with their item count.
 const _: () = assert!(ONCE + FEW + FILE_ITEM * super::MAX_BATCH as u64 <= COMMAND_ROWS);
+const _: () = assert!(ONCE + FEW + FEW * super::MAX_STEPS as u64 <= COMMAND_ROWS);
 const _: () = assert!(ONCE + ACCOUNT * MAX_SETTLED_ACCOUNTS as u64 <= COMMAND_ROWS);
 const _: () = assert!(ONCE + FEW + SECRET * MAX_SECRETS as u64 <= COMMAND_ROWS);
 
@@ -68,7 +72,8 @@ impl Command {
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
             Command::Portal(command) => match command.step {
                 IssueTicket(_) | IssueToken(_) | BeginTransfer { .. } | EndTransfer { .. } => FEW,
-                ReturnUse { .. } | PassUse { .. } | SpendFolder(_) => FEW,
+                EndDrop { .. } | SettleDrop { .. } => FEW,
+                ReturnUse { .. } | PassUse { .. } | SpendFolder(_) | BeginArchive { .. } | LeaveArchive { .. } => FEW,
                 _ => COMMAND_ROWS,
             },
             Command::Ban(command) => FEW + command.max_rows(),
@@ -89,6 +94,7 @@ impl Command {
             Command::Files(command) => FEW + FILE_ITEM * command.item_count() as u64,
             Command::Automation(command) => match &command.step {
                 super::AutomationStep::QueueFiles(files) => FEW + FILE_ITEM * files.len() as u64,
+                super::AutomationStep::RunAll(_, steps) => FEW + FEW * steps.len() as u64,
                 _ => FEW,
             },
             // This reads every node.

@@ -70,6 +70,9 @@ impl Command {
             Command::Automation(command) if matches!(command.step, super::AutomationStep::QueueFiles(_)) => {
                 Some((crate::level::ORDERED_JOBS, "running an automation"))
             }
+            Command::Automation(command) if matches!(command.step, super::AutomationStep::RunAll(..)) => {
+                Some((crate::level::LOGGED_DELIVERIES, "a batch of jobs"))
+            }
             Command::PutAutomation(_) | Command::DeleteAutomation(_) | Command::Automation(_) => {
                 Some((crate::level::AUTOMATIONS, "an automation"))
             }

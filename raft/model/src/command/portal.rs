@@ -3,8 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::NewTotp;
-use crate::level::{GUIDED_PORTAL, PORTAL};
-use crate::{LinkId, LinkOptions, LinkSpec, LogIndex, SecretDigest, Ticket, User, Username, WallTime};
+use crate::level::{GUEST_ARCHIVES, GUIDED_PORTAL, PORTAL, REPEATED_DROPS};
+use crate::{
+    DownloadNames, DropId, LinkId, LinkOptions, LinkSpec, LogIndex, SecretDigest, Ticket, User, Username, WallTime,
+};
 
 /// A step for one version of a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +74,33 @@ pub enum PortalStep {
         password_hash: Option<String>,
         totp: Option<NewTotp>,
     },
+    /// Adds a guest's refusal to the history. The link may have been revoked.
+    RecordRefusal {
+        link: LinkId,
+        reason: String,
+    },
+    /// Like `EndTransfer`, and lists the file as unconfirmed. It is refused if the file is listed already.
+    EndDrop {
+        link: LinkId,
+        transfer: SecretDigest,
+        file: DropId,
+    },
+    /// Lists a file or a folder as stored, or removes one from the list that has surely not been stored.
+    SettleDrop {
+        link: LinkId,
+        file: DropId,
+        is_stored: bool,
+    },
+    /// Spends a use for each file that holds none. It spends nothing if too few are left.
+    BeginArchive {
+        link: LinkId,
+        files: Vec<DownloadNames>,
+    },
+    /// Shares the uses of a broken archive with the next request from the guest's address.
+    LeaveArchive {
+        link: LinkId,
+        files: Vec<DownloadNames>,
+    },
 }
 
 /// All that a user can change about itself.
@@ -93,6 +122,9 @@ impl PortalStep {
             CreateLink { .. } | RevokeLink(_) | BeginTransfer { .. } | EndTransfer { .. } => PORTAL,
             IssueToken(_) | EndLink(_) | ReturnUse { .. } | PassUse { .. } | SpendFolder(_) => GUIDED_PORTAL,
             OpenSetup { .. } | CancelSetup | FinishSetup { .. } => GUIDED_PORTAL,
+            BeginArchive { .. } | LeaveArchive { .. } => GUEST_ARCHIVES,
+            EndDrop { .. } | SettleDrop { .. } => REPEATED_DROPS,
+            RecordRefusal { .. } => crate::level::LINK_HISTORY,
         }
     }
 
@@ -112,4 +144,5 @@ impl PortalStep {
 pub enum LinkEvent {
     Created { kind: String, path: Vec<u8>, expires: WallTime, max_uses: u32 },
     Revoked,
+    Refused { reason: String },
 }

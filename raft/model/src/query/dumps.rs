@@ -43,6 +43,8 @@ impl State {
             // These belong to the sessions.
             sessions: _,
             visits: _,
+            // This belongs to the links.
+            dropped_files: _,
             // These belong to the automations.
             job_blocks: _,
             queue_states: _,

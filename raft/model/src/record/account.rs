@@ -277,17 +277,23 @@ impl std::fmt::Display for Shortage {
         let used = self.used.at_least_zero();
         let bytes_short = self.limits.bytes != i64::MAX
             && !self.need.bytes.saturating_add(used.bytes + self.in_use.bytes + self.dead.bytes).le(&self.limits.bytes);
-        let (limit, unit, used, in_use, dead, need) = if bytes_short || self.limits.files == i64::MAX {
-            (self.limits.bytes, "bytes", used.bytes, self.in_use.bytes, self.dead.bytes, self.need.bytes)
-        } else {
-            (self.limits.files, "files", used.files, self.in_use.files, self.dead.files, self.need.files)
+        let of_bytes = bytes_short || self.limits.files == i64::MAX;
+        let part = |amount: Amount| if of_bytes { amount.bytes } else { amount.files };
+        let shown = |count: i64| match count {
+            _ if of_bytes => crate::size::display(count.max(0).cast_unsigned()),
+            1 => "1 file".to_owned(),
+            _ => format!("{count} files"),
         };
-        write!(f, "quota exceeded: {need} more {unit} do not fit into {limit}: {used} taken")?;
-        if in_use > 0 {
-            write!(f, ", {in_use} in use by uploads")?;
+
+        let limit = shown(if of_bytes { self.limits.bytes } else { self.limits.files });
+        let need = shown(part(self.need));
+        write!(f, "quota exceeded: there is no room for {need} more. The limit is {limit}")?;
+        write!(f, ", with {} stored", shown(part(used)))?;
+        if part(self.in_use) > 0 {
+            write!(f, ", {} in use by uploads", shown(part(self.in_use)))?;
         }
-        if dead > 0 {
-            write!(f, ", {dead} held for a node that stopped until it is settled or scanned")?;
+        if part(self.dead) > 0 {
+            write!(f, ", {} held for a node that stopped until it is settled or scanned", shown(part(self.dead)))?;
         }
         if !self.out_of_reach.is_empty() {
             let nodes: Vec<String> = self.out_of_reach.iter().map(ToString::to_string).collect();

@@ -1,15 +1,19 @@
 //! Automations: one trigger, a filter, and the steps that follow (protocol section 23).
 
+mod dated_names;
 mod jobs;
 mod matching;
 mod pending_file;
+mod publication;
 mod temporary_names;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::dated_names::{CalendarDate, with_dates};
 pub use self::jobs::*;
 pub use self::matching::{FileVersion, SUPERSEDED_WITHIN, file_of, version_in};
 pub use self::pending_file::*;
+pub use self::publication::*;
 pub use self::temporary_names::{final_name, is_temporary};
 use super::change::JsonText;
 use crate::command::{Command, Delete, Put};

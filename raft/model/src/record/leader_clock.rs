@@ -76,7 +76,33 @@ impl State {
 
     /// Returns whether the leader's clock was set back after this event.
     pub(crate) fn clock_was_set_back_after(&self, event: u64) -> bool {
-        self.leader_clock.first().is_some_and(|clock| clock.last_setback > event)
+        self.last_clock_setback() > event
+    }
+
+    /// Returns the number of the event that says that the clock was last set back, or 0.
+    pub fn last_clock_setback(&self) -> u64 {
+        self.leader_clock.first().map_or(0, |clock| clock.last_setback)
+    }
+
+    /// Returns what the clock showed when a jump ahead undid its setback by `by_ms` to `set_to`. Without such a jump,
+    /// the setback may have corrected the clock.
+    pub fn clock_was_behind_until(&self, set_to: WallTime, by_ms: u64) -> Option<WallTime> {
+        let clock = self.leader_clock.first()?;
+        let soon_after = set_to.0.saturating_sub(MIN_JUMP_MS)..set_to.0.saturating_add(MAX_DISTRUST_MS);
+
+        for (at, (offset_ms, ended)) in clock.earlier.iter().enumerate() {
+            let next_offset_ms = clock.earlier.get(at + 1).map_or(clock.offset_ms, |next| next.0);
+            let shown = ended.0.wrapping_add_signed(*offset_ms);
+            if soon_after.contains(&shown) && next_offset_ms.abs_diff(*offset_ms) + MAX_SKEW_MS >= by_ms {
+                return Some(WallTime(shown));
+            }
+        }
+        None
+    }
+
+    /// Returns whether `now` is ahead of the leader's recorded clock. After a jump, that lasts until the next renewal.
+    pub fn has_unrecorded_jump(&self, now: WallTime) -> bool {
+        self.leader_time().is_some_and(|leader| now.0 >= leader.0.saturating_add(MIN_JUMP_MS))
     }
 
     fn leader_time(&self) -> Option<WallTime> {

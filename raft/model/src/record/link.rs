@@ -111,12 +111,28 @@ pub struct Link {
     pub(crate) event: u64,
 }
 
+/// The two transfers that can hold the use of one download.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DownloadNames {
+    /// The transfer of the guest's visit.
+    pub own: SecretDigest,
+    /// The transfer that a broken download without a cookie leaves to the guest's address.
+    pub left: SecretDigest,
+}
+
 /// The owner's role, the root that holds the link's path, and the path within that root.
 pub(crate) type LinkPlace = (Option<Name>, Root, Vec<u8>);
 
 impl Link {
     pub const MAX_PER_USER: usize = 256;
+    /// Two of the reasons for which a link has ended.
+    pub const SPENT: &str = "its uses are spent";
+    pub const REVOKED: &str = "it was revoked";
     pub(crate) const MAX_TRANSFERS: usize = 64;
+    /// The number of files whose uses one entry can spend.
+    pub const MAX_ARCHIVED: usize = 500;
+    /// The number of transfers of a link that limits downloads. It holds both names of each file of an archive.
+    pub(crate) const MAX_DOWNLOADS: usize = 2 * Link::MAX_ARCHIVED;
 
     pub fn id(&self) -> LinkId {
         LinkId::of(&self.spec.digest)
@@ -130,6 +146,18 @@ impl Link {
     /// Returns whether the transfer has spent a use already, or could spend one.
     pub fn admits(&self, transfer: &SecretDigest) -> bool {
         self.uses_left() != Some(0) || self.transfers.contains(transfer)
+    }
+
+    pub fn limits_downloads(&self) -> bool {
+        self.spec.kind != LinkKind::Drop && self.spec.max_uses > 0
+    }
+
+    /// Returns the number of uses that these downloads would spend, or `None` if too few are left.
+    pub fn uses_for(&self, files: &[DownloadNames]) -> Option<u32> {
+        let has_use = |file: &DownloadNames| self.transfers.contains(&file.own) || self.transfers.contains(&file.left);
+        let needed = files.iter().filter(|file| !has_use(file)).count() as u32;
+
+        if self.uses_left().is_some_and(|left| left < needed) { None } else { Some(needed) }
     }
 
     pub fn transfers(&self) -> &[SecretDigest] {
@@ -236,8 +264,7 @@ impl State {
             let is_denied = owner.filters.denied_protocols.iter().any(|name| name == HTTP);
             is_denied || owner.status != Status::Enabled || owner.expired(now)
         });
-        let others =
-            [(link.uses_left() == Some(0), "its uses are spent"), (is_shut_out, "its owner may not log in now")];
+        let others = [(link.uses_left() == Some(0), Link::SPENT), (is_shut_out, "its owner may not log in now")];
         self.link_obstacle(link, now).or(first_reason(others))
     }
 

@@ -67,3 +67,26 @@ fn a_clock_that_is_set_right_leaves_no_jump_and_its_dates_are_misdated() {
     assert_eq!((clocks.steady_days(), clocks.state.clock_jump_ms(DAY)), (1_000, 0));
     assert!(clocks.state.is_misdated(dated, WallTime(clocks.wall)));
 }
+
+#[test]
+fn only_a_jump_of_its_size_undoes_a_setback() {
+    let mut clocks = Clocks::new();
+    clocks.wall += 15 * DAY;
+    clocks.pass(HOUR);
+
+    clocks.wall -= 2 * DAY;
+    clocks.pass(0);
+    let set_to = WallTime(clocks.wall);
+    assert_eq!(clocks.state.clock_was_behind_until(set_to, 2 * DAY), None);
+
+    clocks.wall += HOUR;
+    clocks.pass(HOUR);
+    assert_eq!(clocks.state.clock_was_behind_until(set_to, 2 * DAY), None);
+
+    let shown = WallTime(clocks.wall);
+    clocks.wall += 2 * DAY;
+    assert!(clocks.state.has_unrecorded_jump(WallTime(clocks.wall)));
+    clocks.pass(0);
+    assert!(!clocks.state.has_unrecorded_jump(WallTime(clocks.wall)));
+    assert_eq!(clocks.state.clock_was_behind_until(set_to, 2 * DAY), Some(shown));
+}

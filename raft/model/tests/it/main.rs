@@ -8,6 +8,7 @@ mod bounds;
 mod cidr;
 mod clock_jumps;
 mod credentials;
+mod dated_names;
 mod directories;
 mod downloads;
 mod ended_epochs;

@@ -150,6 +150,53 @@ fn only_a_failed_job_retains_its_file_and_a_stuck_one_is_reported_once() {
     assert_eq!(world.state.pending_file_count(), 0);
 }
 
+fn report_stuck(world: &mut World, id: &AutomationId, queue: Queue, job: u64) {
+    let report = Box::new(OutcomeReport { job, ..OutcomeReport::default() });
+    step(world, 1, id, AutomationStep::Stuck { queue, report }).unwrap();
+}
+
+#[test]
+fn a_stuck_move_is_dismissed_only_by_its_number_and_a_late_outcome_is_ignored() {
+    let (mut world, session) = logged_in(level::DISMISSES_WAITING_JOBS);
+    let id = add(&mut world, "a", AutomationSpec { call: String::new(), ..moves() });
+    step(&mut world, 1, &id, AutomationStep::Claim(Queue::Files)).unwrap();
+    let events = world.record_files(vec![arrival(session, None, "/in/a", 1), arrival(session, None, "/in/b", 2)]);
+    keep(&mut world, &id, events[0], Loss::Name).unwrap();
+    report_stuck(&mut world, &id, Queue::Files, events[0]);
+
+    assert_eq!(world.run(command(&id, AutomationStep::Dismiss(Vec::new()))), Ok(CommandOutput::Nothing));
+    assert!(world.run(command(&id, AutomationStep::Dismiss(vec![events[0], 9_999]))).is_err());
+    assert_eq!(jobs(&world, &id, Queue::Files, Pending), events);
+
+    world.run(command(&id, AutomationStep::Dismiss(vec![events[0]]))).unwrap();
+    let dismissal = world.state.last_event_number();
+    step(&mut world, 1, &id, finish(events[0], Outcome::Moved)).unwrap();
+
+    assert_eq!((jobs(&world, &id, Queue::Files, Pending), world.state.job_count(&id, Stuck)), (vec![events[1]], 0));
+    assert_eq!(Vec::from_iter(world.state.pending_files_of(&id).map(|file| file.job)), [events[1]]);
+    assert_eq!(world.state.last_event_number(), dismissal);
+
+    let recorded = world.state.events_in(dismissal..=dismissal).next().unwrap();
+    let event::EventKind::Automation { report, .. } = &recorded.fact else { panic!("{recorded:?}") };
+    assert_eq!((report.outcome, report.job), (Outcome::Dismissed, events[0]));
+}
+
+#[test]
+fn a_dismissed_call_leaves_the_mail_of_its_number_and_an_older_level_refuses_it() {
+    for level in [level::ORDERED_JOBS, level::DISMISSES_WAITING_JOBS] {
+        let (mut world, session) = logged_in(level);
+        let spec = AutomationSpec { move_to: None, mail: vec!["ops@example.com".into()], ..moves() };
+        let id = add(&mut world, "a", spec);
+        let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
+
+        let is_dismissed = world.run(command(&id, AutomationStep::Dismiss(vec![job]))).is_ok();
+
+        assert_eq!(is_dismissed, level == level::DISMISSES_WAITING_JOBS);
+        assert_eq!(jobs(&world, &id, Queue::Call, Pending).is_empty(), is_dismissed);
+        assert_eq!((jobs(&world, &id, Queue::Mail, Pending), world.state.pending_file_count()), (vec![job], 1));
+    }
+}
+
 #[test]
 fn a_run_gives_no_file_a_second_job_and_a_removed_automation_leaves_no_row() {
     let (mut world, session, id) = running(moves());
@@ -172,4 +219,64 @@ fn a_temporary_name_stands_for_the_name_that_follows() {
         assert_eq!(final_name(name), "a.csv", "{name}");
     }
     assert_eq!(final_name("a.20270101.part"), "a.20270101");
+}
+
+/// Returns a world whose runner is node 1, with two waiting moves. The first has logged the hidden copy of this name.
+fn with_logged_copy() -> (World, SessionId, AutomationId, Vec<u64>, String) {
+    let (mut world, session) = logged_in(level::LOGGED_DELIVERIES);
+    let id = add(&mut world, "a", moves());
+    step(&mut world, 1, &id, AutomationStep::Claim(Queue::Files)).unwrap();
+    let events = world.record_files(vec![arrival(session, None, "/in/a", 1), arrival(session, None, "/in/b", 2)]);
+
+    let name = hidden_copy_name(&id, events[0], Epoch(0), 7);
+    let hidden = Some(HiddenFile { copy: Some(name.clone()), folder: (5, 0), ctime: (6, 0) });
+    let publication = Publication { is_move: true, path: b"a".into(), shown: b"/done/a".into(), inode: (9, 0), hidden };
+    let value = Some(MarkValue::of_progress(Delivered::default(), Some(publication)));
+    let mark = QueueStep::Mark { subject: events[0].to_string(), value, report: None };
+    step(&mut world, 1, &id, AutomationStep::RunAll(Queue::Files, vec![mark])).unwrap();
+
+    (world, session, id, events, name)
+}
+
+#[test]
+fn a_logged_copy_outlives_its_runner_a_rename_and_a_failure_but_no_dismissal() {
+    let (mut world, session, id, _, name) = with_logged_copy();
+
+    let heir = world.record_files(vec![arrival(session, Some("/in/a"), "/in/c", 1)])[0];
+    step(&mut world, 1, &id, finish(heir, Outcome::Failed)).unwrap();
+    assert_eq!(world.state.publication(&id, heir).and_then(Publication::hidden_copy), Some(name.as_str()));
+    assert!(world.state.needs_hidden_copy(&name));
+
+    world.run(command(&id, AutomationStep::Dismiss(vec![heir]))).unwrap();
+    assert!(!world.state.needs_hidden_copy(&name));
+}
+
+#[test]
+fn an_unlogged_copy_is_needed_only_while_its_runner_can_log_it() {
+    let (mut world, session, id, events, _) = with_logged_copy();
+    let is_needed = |world: &World, job, epoch| world.state.needs_hidden_copy(&hidden_copy_name(&id, job, epoch, 8));
+
+    assert!(is_needed(&world, events[1], session.epoch));
+    assert!(!is_needed(&world, events[1], Epoch(0)));
+    assert!(is_needed(&world, 9_999, session.epoch) && is_needed(&world, events[1], Epoch(9_999)));
+
+    world.run(command(&id, AutomationStep::Dismiss(vec![events[1]]))).unwrap();
+    assert!(!is_needed(&world, events[1], session.epoch));
+}
+
+#[test]
+fn one_command_ends_several_jobs_and_a_reported_doubt_forgets_its_file() {
+    let (mut world, _, id, events, name) = with_logged_copy();
+    let end = |job, outcome| QueueStep::Finish {
+        jobs: vec![job],
+        report: Box::new(OutcomeReport { outcome, ..OutcomeReport::default() }),
+    };
+    let steps = vec![end(events[0], Outcome::Unknown), end(events[1], Outcome::Moved)];
+
+    assert!(step(&mut world, 1, &id, AutomationStep::RunAll(Queue::Files, vec![steps[0].clone(); 33])).is_err());
+    step(&mut world, 1, &id, AutomationStep::RunAll(Queue::Files, steps)).unwrap();
+
+    assert_eq!(jobs(&world, &id, Queue::Files, Pending), [0_u64; 0]);
+    assert_eq!(jobs(&world, &id, Queue::Files, GivenUp), [events[0]]);
+    assert!(world.state.publication(&id, events[0]).is_none() && !world.state.needs_hidden_copy(&name));
 }

@@ -34,6 +34,22 @@ pub fn with_guided_portal() -> World {
     with_portal_at(level::GUIDED_PORTAL)
 }
 
+/// Returns a world with a link that gives a folder.
+pub fn with_folder_link(level: u32, max_uses: u32) -> (World, LinkId) {
+    let mut world = with_portal_at(level);
+    let spec = LinkSpec { kind: LinkKind::Folder, max_size: 0, ..drop_link(1, max_uses) };
+
+    step(&mut world, PortalStep::IssueTicket(ticket(255))).unwrap();
+    step(&mut world, PortalStep::CreateLink { spec, ticket: [255; 16] }).unwrap();
+    (world, LinkId::of(&[1; 16]))
+}
+
+/// Names the download of a file by a visit. All visits have one address.
+pub fn download(visit: u8, file: u16) -> DownloadNames {
+    let name = |holder: u128| ((holder << 16) + u128::from(file)).to_be_bytes();
+    DownloadNames { own: name(u128::from(visit) + 1), left: name(0) }
+}
+
 fn with_portal_at(level: u32) -> World {
     let (mut world, _) = logged_in(level);
     update(
@@ -167,6 +183,38 @@ proptest! {
             }
             let uses = world.state.link(link).unwrap().uses;
             prop_assert!(published <= uses && uses <= 3);
+        }
+    }
+
+    /// The model: a visit pays once for each file, unless it takes over what a broken archive has left.
+    #[test]
+    fn an_archive_spends_a_use_for_each_new_file_or_none(
+        steps in prop::collection::vec((any::<bool>(), 0..3_u8, prop::collection::btree_set(0..5_u16, 0..5)), 1..30),
+    ) {
+        let (mut world, link) = with_folder_link(level::GUEST_ARCHIVES, 8);
+        let mut held = std::collections::BTreeSet::new();
+        let mut left = std::collections::BTreeSet::new();
+        let mut spent = 0;
+
+        for (begins, visit, numbers) in steps {
+            let files = Vec::from_iter(numbers.iter().map(|file| download(visit, *file)));
+
+            if begins {
+                let new = numbers.iter().filter(|file| !held.contains(&(visit, **file)) && !left.contains(*file));
+                let needed = new.count();
+                let has_room = spent + needed <= 8;
+                prop_assert_eq!(step(&mut world, PortalStep::BeginArchive { link, files }).is_ok(), has_room);
+
+                if has_room {
+                    spent += needed;
+                    held.extend(numbers.iter().map(|file| (visit, *file)));
+                    left.retain(|file| !numbers.contains(file));
+                }
+            } else {
+                step(&mut world, PortalStep::LeaveArchive { link, files }).unwrap();
+                left.extend(numbers.into_iter().filter(|file| held.contains(&(visit, *file))));
+            }
+            prop_assert_eq!(world.state.link(link).unwrap().uses as usize, spent);
         }
     }
 
@@ -306,4 +354,92 @@ fn a_link_that_an_earlier_version_has_spent_stays_spent() {
 
     open_by_link(&mut world, link).unwrap();
     assert!(step(&mut world, PortalStep::BeginTransfer { link, transfer: [2; 16] }).is_err());
+}
+
+pub fn with_drop_link(max_uses: u32) -> (World, LinkId) {
+    let mut world = with_portal_at(level::REPEATED_DROPS);
+    let link = create_link(&mut world, 1, max_uses).unwrap();
+    (world, link)
+}
+
+pub fn drop_id(number: u64) -> DropId {
+    DropId { visit: [1; 8], path: [2; 8], content: number.to_be_bytes() }
+}
+
+proptest! {
+    /// The model: a node publishes a file only after its `EndDrop`. It then reports the result, or dies.
+    #[test]
+    fn a_visit_publishes_each_file_once(steps in prop::collection::vec((0..3_u8, 0..3_u64, 0..3_u8), 1..40)) {
+        let (mut world, link) = with_drop_link(100);
+        let mut may_stand = std::collections::BTreeMap::new();
+
+        for (result, number, tag) in steps {
+            let file = drop_id(number);
+            let transfer = [tag; 16];
+            step(&mut world, PortalStep::BeginTransfer { link, transfer }).unwrap();
+
+            let may_publish = step(&mut world, PortalStep::EndDrop { link, transfer, file }).is_ok();
+            prop_assert_eq!(may_publish, !may_stand.contains_key(&number));
+            if !may_publish {
+                step(&mut world, PortalStep::ReturnUse { link, transfer: Some(transfer) }).unwrap();
+            } else if result == 0 {
+                step(&mut world, PortalStep::SettleDrop { link, file, is_stored: false }).unwrap();
+                step(&mut world, PortalStep::ReturnUse { link, transfer: None }).unwrap();
+            } else if result == 1 {
+                step(&mut world, PortalStep::SettleDrop { link, file, is_stored: true }).unwrap();
+                may_stand.insert(number, true);
+            } else {
+                may_stand.insert(number, false);
+            }
+
+            let listed = world.state.dropped_files(link).iter();
+            let listed = listed.map(|file| (u64::from_be_bytes(file.id.content), file.is_stored));
+            prop_assert_eq!(&std::collections::BTreeMap::from_iter(listed), &may_stand);
+            prop_assert_eq!(world.state.link(link).unwrap().uses as usize, may_stand.len());
+        }
+    }
+}
+
+#[test]
+fn the_dropped_files_go_with_their_link() {
+    let removal = Command::DeleteUser(DeleteUser { username: name("demo"), expected_revision: None });
+
+    for is_revoked in [true, false] {
+        let (mut world, link) = with_drop_link(1);
+        step(&mut world, PortalStep::SettleDrop { link, file: drop_id(1), is_stored: true }).unwrap();
+
+        let end = if is_revoked { PortalStep::RevokeLink(link).of(&demo(&world)) } else { removal.clone() };
+        world.run(end).unwrap();
+        assert_eq!(world.state.dropped_files(link), []);
+    }
+}
+
+#[test]
+fn a_link_remembers_64_downloads_before_level_15_and_1000_from_then_on() {
+    for (level, remembered) in [(level::GUIDED_PORTAL, 64), (level::GUEST_ARCHIVES, 1_000)] {
+        let (mut world, link) = with_folder_link(level, 1_001);
+        for file in 0..=1_000 {
+            step(&mut world, PortalStep::BeginTransfer { link, transfer: download(0, file).own }).unwrap();
+        }
+
+        let spent = world.state.link(link).unwrap();
+        assert_eq!((0..=1_000).filter(|file| spent.admits(&download(0, *file).own)).count(), remembered);
+    }
+}
+
+#[test]
+fn the_largest_archive_can_be_repeated_on_a_link_that_remembers_no_more() {
+    let (mut world, link) = with_folder_link(level::GUEST_ARCHIVES, 1_499);
+    let archive = |visit, count| Vec::from_iter((0..count).map(|file| download(visit, file)));
+    assert!(step(&mut world, PortalStep::BeginArchive { link, files: archive(0, 501) }).is_err());
+
+    // The visit's first file is the oldest transfer of a full link.
+    for files in [archive(0, 1), archive(1, 500), archive(2, 499), archive(0, 500)] {
+        step(&mut world, PortalStep::BeginArchive { link, files }).unwrap();
+    }
+    step(&mut world, PortalStep::LeaveArchive { link, files: archive(0, 500) }).unwrap();
+
+    let spent = world.state.link(link).unwrap();
+    assert_eq!(spent.uses_left(), Some(0));
+    assert!(archive(0, 500).iter().all(|file| spent.admits(&file.own) && spent.admits(&file.left)));
 }

@@ -24,8 +24,8 @@ const PRESETS: &[Preset] = &[
     Preset {
         id: "help-desk",
         label: "Help desk",
-        explanation: "Also resets passwords, ends sessions, releases addresses and starts scans.",
-        groups: &[VIEW, HELP, &["reset_passwords"]],
+        explanation: "Also resets passwords, revokes links, ends sessions, releases addresses and starts scans.",
+        groups: &[VIEW, HELP, &["reset_passwords", "demand_setups", "revoke_links"]],
     },
     Preset {
         id: "user-manager",
@@ -52,6 +52,8 @@ pub fn description(permission: &str) -> &'static str {
         "add_users" => "Create users",
         "edit_users" => "Change users",
         "reset_passwords" => "Reset users' passwords",
+        "demand_setups" => "Demand and renew users' setups",
+        "revoke_links" => "Revoke users' links",
         "del_users" => "Delete users",
         "view_users" => "See users and quotas",
         "view_conns" => "See sessions and refused logins",

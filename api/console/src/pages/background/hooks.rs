@@ -140,5 +140,8 @@ async fn change(cx: &Context, change: ActionChange, outcome: &str) -> Outcome {
     let selection = ActionSelection { ids: Vec::from_iter(cx.form.number("id")?), all: cx.form.has("all") };
     let subject = if selection.all { "The given-up calls are" } else { "The call is" };
     let changed = cx.service.change_actions(&cx.caller, cx.request_id(), change, selection).await?;
+    if changed.has_changed_nothing() {
+        return Ok(cx.changed(&changed, "No call is given up, so nothing has changed.").at(page_url()));
+    }
     Ok(cx.changed(&changed, format!("{subject} {outcome}.")).at(page_url()))
 }

@@ -33,7 +33,10 @@ impl Entry {
             (changes::differences(event, usize::MAX))
             small {
                 (reason(event))
+                @if let Some(label) = event.details.get("label") { "Its label is " (ui::code(label)) ". " }
+                @if event.kind == "link_created" { "Its expiry: " (ui::time(number(event, "expires_at"))) ". " }
                 @if let Some(address) = address(event) { "From " (ui::code(address)) ". " }
+                (file_entry::delivered_file(cx, event))
                 (change_back::links(cx, event))
             }
         };
@@ -93,7 +96,7 @@ pub fn origin(event: &EventView) -> Option<Markup> {
     address(event).map(|address| {
         html! {
             "From " (ui::code(address)) " over " (protocol)
-            @if let Some(link) = event.details.get("link") { ", by a guest of the link " (ui::code(link)) }
+            @if let Some(link) = event.details.get("link") { ", by a guest of the link " (sentences::link(link)) }
         }
     })
 }
@@ -158,7 +161,10 @@ pub fn username(event: &EventView) -> &str {
 
 /// Returns the address of the client or admin that caused the event.
 pub fn address(event: &EventView) -> Option<IpAddr> {
-    let text = event.details.get("address").or(event.details.get("remote_address")).unwrap_or(&event.source);
+    // The portal names its client's address in the actor.
+    let source = event.actor.rsplit_once(" from ").map_or(event.source.as_str(), |(_, address)| address);
+    let text = event.details.get("address").or(event.details.get("remote_address")).map_or(source, String::as_str);
+
     let address = text.parse().or_else(|_| text.parse().map(|socket: SocketAddr| socket.ip()));
     address.ok().map(|address| address.to_canonical())
 }

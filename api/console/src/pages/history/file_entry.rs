@@ -25,11 +25,7 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
             " to " (ui::code(target))
         }
     };
-    // The time selects this file, and not a later one of the same name.
-    let until = time_input(event.timestamp + 1_000);
-    let (path, exact) = (target.unwrap_or(&event.object_name), (event.timestamp + 1).to_string());
-    let life =
-        ui::url("/history/file", &[("user", username(event)), ("path", path), ("until", &until), ("until_ms", &exact)]);
+    let life = life_url(event, target.unwrap_or(&event.object_name));
     let bytes = size::display(number(event, "size"));
     let notes = html! {
         small {
@@ -45,6 +41,7 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
                 "It resumed after " (size::display(number(event, "resumed_at")))
                 ", which had been kept for " (number(event, "part_age_seconds")) " s. "
             }
+            @if let Some(path) = event.details.get("sent_as") { "The guest sent it as " (ui::code(path)) ". " }
             @if let Some(origin) = origin(event) { (origin) ". " }
             @if moved_to.is_none() && is_move_to_folder(&event.kind, detail(event, "protocol")) {
                 a href=(outcomes_url(event)) { "Show the target" } " "
@@ -53,6 +50,23 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
         }
     };
     Entry { at: event.timestamp, mark: mark(event), sentence, notes }
+}
+
+/// Renders the link to the life of the file that an automation has copied or moved, if the event is such an outcome.
+pub fn delivered_file(cx: &Context, event: &EventView) -> Markup {
+    let is_delivery = event.kind == "automation_fired" && ["copied", "moved"].contains(&detail(event, "outcome"));
+    html! {
+        @if is_delivery && cx.path != "/history/file" {
+            a href=(life_url(event, detail(event, "path"))) { "Follow the file" }
+        }
+    }
+}
+
+/// The event's time selects its file, and not a later one of the same name.
+fn life_url(event: &EventView, path: &str) -> String {
+    let until = time_input(event.timestamp + 1_000);
+    let exact = (event.timestamp + 1).to_string();
+    ui::url("/history/file", &[("user", username(event)), ("path", path), ("until", &until), ("until_ms", &exact)])
 }
 
 /// Returns the address of the outcomes that automations had around an event. Only an outcome names a move's target.

@@ -29,7 +29,7 @@ pub async fn file(cx: Arc<Context>) -> Outcome {
             (form.field("until", "The file there at (UTC)").placeholder("now").text())
         }
     };
-    Ok(page(&cx, "The life of one file, over renames and across users.", fields, life(&cx).await))
+    Ok(page(&cx, "The life of one file, over renames and deliveries, and across users.", fields, life(&cx).await))
 }
 
 async fn life(cx: &Context) -> Result<Markup, ApiError> {
@@ -167,6 +167,6 @@ fn totals_table(cx: &Context, totals: &[DayTotal]) -> Markup {
     ui::table("Totals by day", &[[("Day", ""), ("User", "")].as_slice(), &sums].concat(), rows)
 }
 
-fn prompt(title: &str, text: &str) -> Markup {
+pub(super) fn prompt(title: &str, text: &str) -> Markup {
     html! { section.card.lone { (ui::empty(Icon::Find, title, text, "")) } }
 }

@@ -56,8 +56,8 @@ impl Query {
         if page.more {
             coverage.cut_at(page.events.last().map(|event| event.timestamp));
         }
-        let EventSearch { name, name_part, path, .. } = &self.search;
-        Ok(Found { page, coverage, names_files: [name, name_part, path].iter().any(|text| !text.is_empty()) })
+        let EventSearch { name, name_part, path, link, .. } = &self.search;
+        Ok(Found { page, coverage, names_files: [name, name_part, path, link].iter().any(|text| !text.is_empty()) })
     }
 
     pub async fn read(&self, cx: &Context) -> Result<EventPage, ApiError> {
@@ -76,9 +76,9 @@ impl Query {
 
     /// Returns whether the search can match file events, but may skip the events that put them in doubt.
     fn hides_doubts(&self) -> bool {
-        let EventSearch { kinds, name, name_part, path, status, address, until_time, .. } = &self.search;
+        let EventSearch { kinds, name, name_part, path, status, address, link, until_time, .. } = &self.search;
         let is_narrowed =
-            *until_time != 0 || [name, name_part, path, status, address].iter().any(|text| !text.is_empty());
+            *until_time != 0 || [name, name_part, path, status, address, link].iter().any(|text| !text.is_empty());
         let is_file_kind = |kind: &String| FILE_KINDS.split(',').any(|verb| kind.starts_with(verb));
         !self.changes_only && (kinds.is_empty() && is_narrowed || kinds.iter().any(is_file_kind))
     }

@@ -26,6 +26,7 @@ fn placeholder(cx: &Context, event: &EventView, name: &str) -> Markup {
             let url = ui::url("/group", &[("name", &event.object_name)]);
             html! { a.name href=(url) { (ui::text(&event.object_name)) } }
         }
+        "object" if event.object_type == "link" => link(&event.object_name),
         "object" => ui::text(&event.object_name),
         "node" => node(cx, &event.object_name),
         "home" => match event.object_name.parse().ok().and_then(|id| cx.service.home_name(&cx.caller, AccountId(id))) {
@@ -42,12 +43,20 @@ fn placeholder(cx: &Context, event: &EventView, name: &str) -> Markup {
         "size" | "bytes" => size::display(number(event, name)).render(),
         "files" | "records" => ui::plural(number(event, name), name.trim_end_matches('s')).render(),
         "calls" => ui::plural(number(event, "count"), "hook call").render(),
-        "root" | "from" | "to" | "moved_to" => ui::code(detail(event, name)),
+        "root" | "from" | "to" | "moved_to" | "copied_to" => ui::code(detail(event, name)),
         _ => ui::text(detail(event, name)),
     }
 }
 
+/// Renders a link's id, which leads to the link's events.
+pub fn link(id: &str) -> Markup {
+    html! { a href=(super::link::url(id)) { (ui::code(id)) } }
+}
+
 pub fn mark(event: &EventView) -> Markup {
+    if event.kind == "link_refused" {
+        return ui::mark(Tone::Bad, Icon::Bad);
+    }
     if ["_failed", "_given_up", "_stuck", "_down", "_in_doubt", "_lost"].iter().any(|end| event.kind.ends_with(end)) {
         return ui::mark(Tone::Warn, Icon::Warn);
     }

@@ -1,5 +1,7 @@
 //! A user's timeline, and the notice about its last refused login or failed upload.
 
+use std::collections::BTreeSet;
+
 use flotilla_api::clock::wall_ms;
 use flotilla_api::service::activity::events::{EventSearch, EventView};
 use flotilla_api::service::activity::logins::LoginFilter;
@@ -27,6 +29,8 @@ pub struct RecentActivity {
     /// The reason why refused logins may be missing.
     refusals_warning: Option<Markup>,
     failed_upload: Option<EventView>,
+    /// Whether the file of `failed_upload` has arrived since.
+    has_arrived: bool,
 }
 
 impl RecentActivity {
@@ -47,7 +51,11 @@ impl RecentActivity {
         };
         let refusals = report.into_iter().flat_map(|report| report.rows).map(|(_, login)| login).collect();
         let failed_upload = failures.ok().and_then(|mut page| page.events.pop());
-        RecentActivity { events, refusals, refusals_warning, failed_upload }
+        let has_arrived = match &failed_upload {
+            Some(failure) => has_arrived_since(cx, failure).await,
+            None => false,
+        };
+        RecentActivity { events, refusals, refusals_warning, failed_upload, has_arrived }
     }
 
     /// Renders the newest problem with its remedy. One that a success has followed is grey, and goes after a day.
@@ -73,7 +81,7 @@ impl RecentActivity {
 
     fn last_problem(&self, cx: &Context, user: &User, last: &Activity) -> Markup {
         let refusal = self.refusals.first().map(|login| Problem::of_refusal(cx, user, login, last));
-        let upload = self.failed_upload.as_ref().map(|event| Problem::of_upload(cx, event, last));
+        let upload = self.failed_upload.as_ref().map(|event| Problem::of_upload(cx, event, last, self.has_arrived));
         let problems = refusal.into_iter().chain(upload).filter(|one| one.at >= user.created_at);
         let current = problems.filter(|one| one.success.is_none() || wall_ms().saturating_sub(one.at) < DAY_MS);
         let worst = current.max_by_key(|one| (one.success.is_none(), one.at));
@@ -89,8 +97,12 @@ impl RecentActivity {
         let refusals = if has_logins { self.refusals } else { Vec::new() };
         let content = match self.events {
             Ok(mut found) => {
+                if kind.is_empty() {
+                    remove_routine_sessions(&mut found.page.events);
+                }
+
                 found.coverage.warnings.extend(self.refusals_warning.filter(|_| has_logins));
-                let all = html! { @if has_logins { span { "Refused logins are known since each node's start." } } a href=(ui::url("/history", &[("user", name), ("kind", kind)])) { "Whole history" } };
+                let all = html! { @if kind.is_empty() { span { "The tab Logins lists every session." } } @if has_logins { span { "Refused logins are known since each node's start." } } a href=(ui::url("/history", &[("user", name), ("kind", kind)])) { "Whole history" } };
                 Timeline::of_user(cx, found, &refusals, MAX_ENTRIES).render(all)
             }
             Err(error) => ui::unavailable(&error),
@@ -98,6 +110,31 @@ impl RecentActivity {
         let tabs = KIND_GROUPS.map(|(group, label)| (label, cx.url_with(&[("kind", group)]), group == kind));
         ui::card("Timeline", ui::tabs("Kinds", tabs), content)
     }
+}
+
+/// Returns whether the file of a failed upload was stored afterwards.
+async fn has_arrived_since(cx: &Context, failure: &EventView) -> bool {
+    let search = EventSearch {
+        username: detail(failure, "username").to_owned(),
+        path: failure.details.get("sent_as").unwrap_or(&failure.object_name).clone(),
+        status: "ok".to_owned(),
+        from_time: failure.timestamp,
+        ..EventSearch::default()
+    };
+
+    let page = Query::new(search, "upload", 1).read(cx).await;
+    page.is_ok_and(|page| page.events.iter().any(|event| event.number > failure.number))
+}
+
+/// Removes the ends of sessions, and all but the newest start from each address and protocol. Browsers and polling
+/// jobs open so many sessions that these would crowd out everything else. `events` is newest first.
+fn remove_routine_sessions(events: &mut Vec<EventView>) {
+    let mut seen = BTreeSet::new();
+    events.retain(|event| match event.kind.as_str() {
+        "session_closed" => false,
+        "session_opened" => seen.insert((address(event), detail(event, "protocol").to_owned())),
+        _ => true,
+    });
 }
 
 /// A refused login or a failed upload.
@@ -123,7 +160,7 @@ impl<'a> Problem<'a> {
         }
     }
 
-    fn of_upload(cx: &Context, event: &'a EventView, last: &Activity) -> Self {
+    fn of_upload(cx: &Context, event: &'a EventView, last: &Activity, has_arrived: bool) -> Self {
         let reason = event.details.get("reason").map_or("no reason was recorded", String::as_str);
         let (remedy, section) = match reason {
             _ if reason.contains("is larger than") => ("Raise the limit for one file.", Some("limits")),
@@ -144,7 +181,13 @@ impl<'a> Problem<'a> {
             }
         };
         let title = html! { "The upload of " (ui::text(&event.object_name)) " failed" };
-        let success = (last.last_upload > event.timestamp).then_some("A later upload succeeded.");
+        let success = if has_arrived {
+            Some("This file has arrived since.")
+        } else if last.last_upload > event.timestamp {
+            Some("Only files of other names have arrived since.")
+        } else {
+            None
+        };
         Problem { at: event.timestamp, title, reason, remedy, button, success }
     }
 

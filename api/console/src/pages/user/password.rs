@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use flotilla_api::ApiError;
+use flotilla_api::access::Verb;
 use flotilla_api::service::AppliedChange;
+use flotilla_api::service::records::password_resets::PasswordReset;
 use flotilla_api::service::request::checks::PasswordKind;
+use flotilla_model::PortalRight;
 use maud::html;
 
 use crate::context::Context;
@@ -29,7 +32,9 @@ async fn try_reset(cx: &Context) -> Result<AppliedChange, ApiError> {
     if password != cx.form.get("password_again") {
         return Err(ApiError::field("password_again", "the two passwords differ"));
     }
-    cx.service.reset_password(&cx.caller, cx.request_id(), cx.query("name"), password, PasswordKind::Clear).await
+
+    let reset = PasswordReset { password, password_kind: PasswordKind::Clear, temporary: cx.form.has("temporary") };
+    cx.service.reset_password(&cx.caller, cx.request_id(), cx.query("name"), reset).await
 }
 
 async fn page(cx: &Context, error: Option<&ApiError>) -> Outcome {
@@ -41,6 +46,9 @@ async fn page(cx: &Context, error: Option<&ApiError>) -> Outcome {
             (form.problem())
             (form.field("password", "New password").required().password())
             (form.field("password_again", "New password again").required().password())
+            @if cx.may(Verb::SetUserSetup) && user.rules.portal_allows(PortalRight::Password) {
+                (form.checkbox("temporary", "yes", "Temporary: it only lets the user choose a password in the portal"))
+            }
             small { "Sessions that were opened with the old password end. Keys, links and one-time codes stay." }
             (cx.form_tokens())
             div { (cx.submit("main", "Reset password")) }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::ApiError;
+use flotilla_api::access::Verb;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::human::date;
 use flotilla_api::service::AppliedChange;
@@ -67,7 +68,7 @@ async fn page(cx: &Context, error: Option<&ApiError>) -> Outcome {
             (cx.form_tokens())
             div.row {
                 (cx.submit("main", "Open the setup"))
-                @if state.setup(&user.username).is_some() {
+                @if state.setup(&user.username).is_some() && cx.may(Verb::UpdateUser) {
                     button.button.danger name="cancel" value="yes" { "Cancel the setup" }
                 }
             }

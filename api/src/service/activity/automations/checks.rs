@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
-use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User, Username};
+use flotilla_model::level::DATED_NAMES;
+use flotilla_model::{
+    AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User, Username, with_dates,
+};
 use flotilla_session::events::notices::Notifier;
 
+use super::unannounced;
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
 use crate::service::callers::visibility::sees_record;
@@ -54,6 +58,11 @@ pub(super) fn stays_stopped(before: &AutomationSpec, after: &AutomationSpec) -> 
     before.is_stopped_by_restore && after.is_disabled && !is_unchanged
 }
 
+fn has_dated_name(spec: &AutomationSpec) -> bool {
+    let is_deadline = matches!(spec.trigger, Trigger::Missing(_));
+    is_deadline && spec.names.iter().any(|pattern| with_dates(pattern, |_| None).is_some())
+}
+
 impl Service {
     pub(super) fn notifier(&self) -> Result<&dyn Notifier, String> {
         let notifier = self.core.as_ref().and_then(|core| core.config().notifier.as_deref());
@@ -97,6 +106,10 @@ impl Service {
                 .and_then(|notifier| notifier.check_mail(address))
                 .map_err(|why| ApiError::field("mail", why))?;
         }
+        if has_dated_name(spec) && !has_dated_name(&before) && state.feature_level() < DATED_NAMES {
+            let why = format!("a date needs feature level {DATED_NAMES}, so upgrade all nodes first");
+            return Err(ApiError::field("names", why));
+        }
         let expects = matches!(spec.trigger, Trigger::Missing(_)) && !spec.is_disabled;
         if expects && state.users_selected_by(spec).nth(MAX_EXPECTING).is_some() {
             return Err(ApiError::field("users", format_args!("a deadline may select at most {MAX_EXPECTING}")));
@@ -130,6 +143,7 @@ impl Service {
             }
         }
         warn_of_overlaps(state, name, spec, &users);
+        unannounced::warn(state, name);
     }
 }
 

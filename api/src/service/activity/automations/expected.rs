@@ -92,7 +92,9 @@ impl Service {
             let period = period_of(deadline, due, missed.as_ref());
             let evidence = Evidence::gather(&history, state, &row.spec, user, period, 1..=last).await;
             known = match evidence.file_for(deadline, due, missed.as_ref()).await {
-                Some(file) if file.at_ms + WITHDRAWAL_MS < wall_ms() => (u64::MAX, true),
+                // An empty file may still turn out to be a placeholder.
+                Some(file) if !file.is_empty && file.at_ms + WITHDRAWAL_MS < wall_ms() => (u64::MAX, true),
+                None if evidence.has_doubtful_date => (0, false),
                 file => (last, file.is_some()),
             };
         }

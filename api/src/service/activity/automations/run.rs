@@ -1,5 +1,7 @@
 //! Queues jobs for the matching files that exist now.
 
+mod doubts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +16,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::{Instant, timeout};
 
+use self::doubts::Doubts;
 use super::{authorize_change, checks};
 use crate::error::{ApiError, Code};
 use crate::service::request::request_context;
@@ -130,57 +133,6 @@ impl Service {
             self.change_on(caller, None, command).await?;
         }
         Ok(())
-    }
-}
-
-/// The files of which nobody knows whether they were delivered, each with its user.
-#[derive(Default)]
-struct Doubts {
-    left_out: NamedFiles,
-    queued: NamedFiles,
-}
-
-impl Doubts {
-    fn add(&mut self, found: &ExistingFiles, user: &User) {
-        for file in &found.files {
-            match file.standing {
-                Standing::Unknown => self.left_out.add(user, &file.report.event.path),
-                Standing::Undelivered | Standing::GivenUp if file.may_repeat => {
-                    self.queued.add(user, &file.report.event.path);
-                }
-                _ => {}
-            }
-        }
-    }
-
-    fn warn(&self) {
-        self.left_out.warn("the history cannot show whether these files were delivered, so they are left out");
-        self.queued.warn("these files may have been delivered before a restore, an upgrade or a copy of the storage");
-    }
-}
-
-/// Counts files, and names the first few.
-#[derive(Default)]
-struct NamedFiles {
-    count: usize,
-    names: Vec<String>,
-}
-
-impl NamedFiles {
-    fn add(&mut self, user: &User, path: &[u8]) {
-        self.count += 1;
-        if self.names.len() < MAX_PROBLEMS {
-            self.names.push(format!("{} of {}", text::path(path), user.username));
-        }
-    }
-
-    fn warn(&self, fact: &str) {
-        let names = self.names.join(", ");
-        match self.count - self.names.len() {
-            _ if self.count == 0 => {}
-            0 => request_context::warn(format!("{fact}: {names}")),
-            more => request_context::warn(format!("{fact}: {names}, and {more} more")),
-        }
     }
 }
 

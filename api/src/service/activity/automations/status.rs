@@ -80,6 +80,12 @@ pub(super) fn warn_of_dropped(state: &State, row: &Automation) {
     }
 }
 
+pub(super) fn warn_of_stuck(state: &State, row: &Automation) {
+    if let count @ 1.. = state.job_count(&row.id(), JobState::Stuck) {
+        request_context::warn(format!("a stuck job can be dismissed only by its number, so these stay: {count}"));
+    }
+}
+
 impl Service {
     pub(super) async fn show_with_outcomes(&self, state: &Arc<State>, row: &Automation) -> v1::Automation {
         let (mut shown, history, id) = (show(state, row), self.bounded_history(), row.id());

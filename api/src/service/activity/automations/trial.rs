@@ -252,6 +252,14 @@ impl Service {
                 format!("event {number} renames a file that has arrived before, so only a waiting job follows it");
             return Ok(trial.end(summary));
         }
+        if let Trigger::Missing(deadline) = &row.spec.trigger
+            && let Some(file) = event.job_file()
+            && let Some(due) = deadline::due_times(deadline, event.wall.0).next()
+            && !deadline::has_date_of(&row.spec, file_of(file), due)
+        {
+            let names = deadline::dated_names(&row.spec, due);
+            return Ok(trial.end(format!("event {number} does not match the next due time (names: it needs {names})")));
+        }
         Notice::of(&row.spec, &event).into_iter().for_each(|notice| trial.add(notice));
         let caveat = match () {
             () if event.index < row.incarnation => ", but it is older than the automation",

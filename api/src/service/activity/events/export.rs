@@ -37,8 +37,9 @@ impl Service {
         format: ExportFormat,
         shutdown: CancellationToken,
     ) -> Result<(LogIndex, impl Stream<Item = Result<ExportChunk, ApiError>> + Send + use<>), ApiError> {
-        let filter = caller.event_filter(search.clone(), from.changes_only)?;
+        let mut filter = caller.event_filter(search.clone(), from.changes_only)?;
         let state = self.state(false).await?;
+        self.select_links(&caller, &state, &search.link, &mut filter).await?;
         let after = self.start_of(&state, &from, GapPolicy::Report).await?;
         let (first, last) = (after + 1, state.last_event_number());
         let export = Export {

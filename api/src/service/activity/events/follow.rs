@@ -20,9 +20,10 @@ impl Service {
         from: EventCursor,
         search: EventSearch,
     ) -> Result<impl Stream<Item = Result<EventView, ApiError>> + Send + use<>, ApiError> {
-        let filter = caller.event_filter(search, from.changes_only)?;
+        let mut filter = caller.event_filter(search.clone(), from.changes_only)?;
         // The barrier ensures that all events acknowledged before the call are seen.
         let state = self.state(false).await?;
+        self.select_links(&caller, &state, &search.link, &mut filter).await?;
         let after = self.start_of(&state, &from, GapPolicy::Refuse).await?;
         let search = Search { filter, limit: BATCH, ..Search::of(after + 1..=u64::MAX) };
         let applied = self.cluster.applied();

@@ -61,7 +61,7 @@ impl Service {
         search: EventSearch,
         options: PageOptions,
     ) -> Result<(LogIndex, EventPage), ApiError> {
-        let mut filter = caller.event_filter(search, from.changes_only)?;
+        let mut filter = caller.event_filter(search.clone(), from.changes_only)?;
         let PageOptions { limit, newest_first, before, .. } = options;
         if before != 0 && !newest_first {
             return Err(ApiError::field("before", "it needs newest_first"));
@@ -74,6 +74,7 @@ impl Service {
         };
         let state = self.state(options.stale).await?;
         let read = async {
+            self.select_links(caller, &state, &search.link, &mut filter).await?;
             if options.with_groups && !filter.username.is_empty() {
                 filter.newer.groups.extend(self.past_groups(&state, &filter.username).await);
             }

@@ -44,6 +44,8 @@ pub struct ExportFilter {
     name_part: String,
     #[serde(skip_serializing_if = "is_default")]
     group: String,
+    #[serde(skip_serializing_if = "is_default")]
+    link: String,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -53,8 +55,19 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl ExportFilter {
     /// Describes a search and the filter that it was turned into.
     pub(super) fn of(search: EventSearch, filter: &EventFilter) -> ExportFilter {
-        let EventSearch { username, path, from_time, until_time, name, kinds: _, status, address, name_part, group } =
-            search;
+        let EventSearch {
+            username,
+            path,
+            from_time,
+            until_time,
+            name,
+            kinds: _,
+            status,
+            address,
+            name_part,
+            group,
+            link,
+        } = search;
         let (role, kinds, changes_only) = (filter.role.clone(), filter.kinds.clone(), filter.changes_only);
         ExportFilter {
             username,
@@ -69,14 +82,26 @@ impl ExportFilter {
             changes_only,
             name_part,
             group,
+            link,
         }
     }
 
     pub fn search(&self) -> EventSearch {
         let ExportFilter {
-            username, path, name, kinds, status, address, from_time, until_time, name_part, group, ..
+            username,
+            path,
+            name,
+            kinds,
+            status,
+            address,
+            from_time,
+            until_time,
+            name_part,
+            group,
+            link,
+            ..
         } = self.clone();
-        EventSearch { username, path, from_time, until_time, name, kinds, status, address, name_part, group }
+        EventSearch { username, path, from_time, until_time, name, kinds, status, address, name_part, group, link }
     }
 
     /// Returns whether the filter selects by more than time, so that it skips events between those that it matches.

@@ -20,18 +20,19 @@ const STATUSES: [(&str, Outcome); 4] = [
 pub type EventSearch = flotilla_proto::admin::v1::EventSearch;
 
 impl Caller {
-    /// Authorizes a search, and returns its filter with the caller's role.
+    /// Authorizes a search, and returns its filter with the caller's role. `Service::select_links` adds its link.
     pub(super) fn event_filter(&self, search: EventSearch, changes_only: bool) -> Result<EventFilter, ApiError> {
         self.authorize(Verb::ReadEvents)?;
-        let EventSearch { username, path, from_time, until_time, name, kinds, status, address, name_part, group } =
+        let EventSearch { username, path, from_time, until_time, name, kinds, status, address, name_part, group, link } =
             search;
-        if let Some((field, _)) =
-            [("name", &name), ("name_part", &name_part)].iter().find(|(_, text)| text.len() > MAX_NAME_BYTES)
+        if let Some((field, _)) = [("name", &name), ("name_part", &name_part), ("link", &link)]
+            .iter()
+            .find(|(_, text)| text.len() > MAX_NAME_BYTES)
         {
             return Err(ApiError::field(*field, format_args!("at most {MAX_NAME_BYTES} bytes")));
         }
         let groups = Vec::from_iter(optional_name("group", &group)?.map(|name| (name.to_string(), 0..=u64::MAX)));
-        let newer = NewerConditions { name_part: NamePart::new(&name_part), groups };
+        let newer = NewerConditions { name_part: NamePart::new(&name_part), groups, ..NewerConditions::default() };
         if newer.name_part.is_empty() && !name_part.is_empty() {
             return Err(ApiError::field("name_part", "it has no letter to search for"));
         }

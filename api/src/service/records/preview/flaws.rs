@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use flotilla_model::Permission::{Download, List};
 use flotilla_model::{
-    AutomationSpec, Cidr, FilePatterns, Filters, FolderSpec, GroupSpec, Membership, Name, Root, State, StorageName,
-    User, UserSpec, Username, WallTime, rights,
+    AutomationSpec, CalendarDate, Cidr, FilePatterns, Filters, FolderSpec, GroupSpec, Membership, Name, Root, State,
+    StorageName, Trigger, User, UserSpec, Username, WallTime, rights, with_dates,
 };
 
 use super::wider::{covers, has_more_hours, ranges};
@@ -68,7 +68,18 @@ pub fn flaws_of_automation(spec: &AutomationSpec, storages: &Storages) -> Vec<St
         }
     }
 
-    let names = Vec::from_iter(spec.names.iter().map(|pattern| pattern.to_lowercase()));
+    let mut names = Vec::new();
+    for pattern in &spec.names {
+        // Each number of days gets its own date, as it does for a real due time.
+        match with_dates(pattern, |days| Some(CalendarDate { year: 2027, month: 1, day: 31 - days })) {
+            Some(dated) if matches!(spec.trigger, Trigger::Missing(_)) => names.push(dated),
+            Some(_) => flaws.push(format!("names: {pattern:?} has a date, which only a deadline fills in")),
+            None if pattern.contains('%') && matches!(spec.trigger, Trigger::Missing(_)) => {
+                flaws.push(format!("names: {pattern:?} has no date such as %date% or %date-1:YYYYMMDD%"));
+            }
+            None => names.push(pattern.to_lowercase()),
+        }
+    }
     for pattern in &names {
         let flaw = examples::name_flaw(pattern.strip_prefix('!').unwrap_or(pattern));
         flaws.extend(flaw.map(|flaw| format!("names: {pattern:?} {flaw}")));

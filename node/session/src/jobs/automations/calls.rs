@@ -1,9 +1,11 @@
 //! Calls an automation's receiver, once for each notice.
 
+use flotilla_archive::ChainedEvent;
 use flotilla_model::{Automation, Event, EventMount, FileEvent, Mount, Name, Outcome, OutcomeReport, State};
+use tokio::time::Instant;
 
 use super::order::{Cause, Delay};
-use super::queue::Worker;
+use super::queue::{BATCH_TIME, Tried, Worker};
 use super::run::{NO_EVENT, Run, about};
 use crate::events::actions::HookError;
 use crate::events::notices::{Notice, cause_in};
@@ -13,21 +15,29 @@ pub(super) struct Calls;
 impl Worker for Calls {
     const GIVEN_UP: Outcome = Outcome::Undelivered;
 
-    async fn attempt(
-        &self,
-        run: &Run,
-        automation: &Automation,
-        event: &Event,
-        _has_vanished: bool,
-    ) -> Result<Option<OutcomeReport>, Delay> {
-        match call(run, automation, event).await {
-            Ok(()) => Ok(Some(OutcomeReport { outcome: Outcome::Called, ..about(event) })),
-            Err(HookError::Failed(reason)) => {
-                Ok(Some(OutcomeReport { outcome: Self::GIVEN_UP, reason, ..about(event) }))
+    async fn attempt(&self, run: &Run, automation: &Automation, events: &[ChainedEvent], _: bool) -> Vec<Tried> {
+        let began = Instant::now();
+        let mut tried = vec![try_call(run, automation, &events[0]).await];
+
+        for event in &events[1..] {
+            let is_unchanged = run.current().is_some_and(|(now, _)| now.revision == automation.revision);
+            let may_start = run.is_pending(event.number) && run.obstacle(&run.state(), event.number).is_none();
+            if tried.last().is_some_and(Result::is_err) || began.elapsed() >= BATCH_TIME || !is_unchanged || !may_start
+            {
+                break;
             }
-            Err(HookError::Busy { reason, pause }) => Err(Delay { cause: Cause::Busy(pause), reason }),
-            Err(passing) => Err(Delay::failure(passing.to_string())),
+            tried.push(try_call(run, automation, event).await);
         }
+        tried
+    }
+}
+
+async fn try_call(run: &Run, automation: &Automation, event: &Event) -> Tried {
+    match call(run, automation, event).await {
+        Ok(()) => Ok(Some(OutcomeReport { outcome: Outcome::Called, ..about(event) })),
+        Err(HookError::Failed(reason)) => Ok(Some(OutcomeReport { outcome: Calls::GIVEN_UP, reason, ..about(event) })),
+        Err(HookError::Busy { reason, pause }) => Err(Delay { cause: Cause::Busy(pause), reason }),
+        Err(passing) => Err(Delay::failure(passing.to_string())),
     }
 }
 

@@ -4,7 +4,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_archive::Search;
 use flotilla_model::command::QueueStep;
+use flotilla_model::event::EventKind;
 use flotilla_model::{
     Automation, AutomationMark, Deadline, MarkValue, Outcome, OutcomeReport, State, Status, Trigger, User, WallTime,
 };
@@ -13,7 +15,9 @@ use tokio::time::{Instant, sleep};
 use super::deadline::{due_times, late_period, missed_period, window, zone};
 use super::evidence::{Evidence, period_of};
 use super::run::Run;
+use super::setbacks::Setback;
 use super::{digest, thresholds};
+use crate::events::file_trail::filter_for;
 use crate::rules::wall_time;
 
 const TICK: Duration = Duration::from_secs(2);
@@ -24,6 +28,9 @@ const MAX_OVERDUE: usize = 31;
 /// The most users that fire or recover in one walk.
 const MAX_CHANGES: usize = 1_000;
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest wait for the renewal that records a jump. Only the runner's own clock may have jumped.
+const JUMP_TIMEOUT: Duration = Duration::from_secs(20);
+const EVENTS_PER_PAGE: usize = 1_000;
 /// The subject of a verdict that concerns no single user.
 const NOBODY: &str = "";
 
@@ -70,7 +77,8 @@ fn own_marks(run: &Run, state: &State) -> Vec<Arc<AutomationMark>> {
     marks.filter(|mark| matches!(mark.value, MarkValue::Verdict { .. } | MarkValue::Fired(_))).cloned().collect()
 }
 
-/// Forgets the verdicts of a clock that was ahead, so that those deadlines are judged at their time.
+/// Withdraws the verdicts that lie in the future, so that those deadlines are judged at their time. If the clock turns
+/// out to be behind, [`judge`] takes them from the history again.
 async fn rewind(run: &Run) {
     let through = wall_time().0.saturating_sub(2 * Deadline::JUDGE_DELAY_MS);
     for old in own_marks(run, &run.state()) {
@@ -98,16 +106,29 @@ async fn judge_overdue(run: &Run, automation: &Automation, deadline: &Deadline, 
         return false;
     }
 
+    await_record_of_jump(run).await;
+    let undone = Setback::last_if_undone(&run.core.services.history(), &run.state()).await;
+    let setback_after = |due: u64| undone.as_ref().filter(|setback| setback.follows(due + Deadline::JUDGE_DELAY_MS));
+
     let (dropped, overdue) = overdue.split_at(overdue.len().saturating_sub(MAX_OVERDUE));
-    if let Some(&last) = dropped.last() {
+    let dropped = Vec::from_iter(dropped.iter().filter(|due| setback_after(**due).is_none()));
+    if let Some(&&last) = dropped.last() {
         report_unjudged(run, last, format!("{} due times are too long ago to be judged", dropped.len())).await;
     }
     for &due in overdue {
-        if !judge(run, automation, deadline, due).await {
+        if !judge(run, automation, deadline, due, setback_after(due)).await {
             break;
         }
     }
     true
+}
+
+/// Waits until the state knows of a jump of the clock, because that jump may undo a setback.
+async fn await_record_of_jump(run: &Run) {
+    let end = Instant::now() + JUMP_TIMEOUT;
+    while run.state().has_unrecorded_jump(wall_time()) && Instant::now() < end {
+        sleep(TICK / 10).await;
+    }
 }
 
 async fn report_unjudged(run: &Run, due: u64, reason: String) {
@@ -116,7 +137,9 @@ async fn report_unjudged(run: &Run, due: u64, reason: String) {
 }
 
 /// Judges one due time for all selected users. Returns `false` if the run or the automation has changed meanwhile.
-async fn judge(run: &Run, automation: &Automation, deadline: &Deadline, due: u64) -> bool {
+///
+/// `undone` is a wrong setback that has made the due time come again. The verdicts from before it stand.
+async fn judge(run: &Run, automation: &Automation, deadline: &Deadline, due: u64, undone: Option<&Setback>) -> bool {
     let state = run.state();
     let history = run.core.services.history();
     let late_until = late_period(deadline, due).end;
@@ -124,6 +147,21 @@ async fn judge(run: &Run, automation: &Automation, deadline: &Deadline, due: u64
     let existed = |user: &&Arc<User>| user.created_at < due || state.is_misdated(user.created_at, wall_time());
     let users = Vec::from_iter(state.users_selected_by(&automation.spec).filter(existed));
     for user in &users {
+        if let Some(setback) = undone {
+            if let Some(outcome) = verdict_before(run, automation, user, due, setback.number).await {
+                if !mark(run, user.username.as_str(), Some(MarkValue::Verdict { due, late_until, outcome }), None).await
+                {
+                    return false;
+                }
+                continue;
+            }
+
+            // The deadline was not in force yet.
+            if due < automation.updated_at {
+                continue;
+            }
+        }
+
         let last = state.automation_mark(&run.id, user.username.as_str());
         let missed = missed_period(last).filter(|missed| missed.start < due);
         let period = period_of(deadline, due, missed.as_ref());
@@ -141,7 +179,7 @@ async fn judge(run: &Run, automation: &Automation, deadline: &Deadline, due: u64
             return false;
         }
     }
-    if users.is_empty() {
+    if users.is_empty() && undone.is_none() {
         report_unjudged(run, due, "the automation selects no user".into()).await;
     }
 
@@ -152,6 +190,29 @@ async fn judge(run: &Run, automation: &Automation, deadline: &Deadline, due: u64
         }
     }
     run.step(QueueStep::Advance(due)).await
+}
+
+/// Returns the last outcome of a user's due time that the history has before the event `number`.
+async fn verdict_before(run: &Run, automation: &Automation, user: &User, due: u64, number: u64) -> Option<Outcome> {
+    let state = run.state();
+    let history = run.core.services.history();
+    let mut filter = filter_for(user, b"", &["automation_fired"]);
+    filter.from_time = due;
+
+    let mut search = Search { filter, numbers: 1..=number, newest_first: true, limit: EVENTS_PER_PAGE };
+    while !search.numbers.is_empty() {
+        let page = history.search(&state, search.clone()).await;
+        for event in page.events.iter().filter(|event| event.index >= automation.incarnation.max(user.incarnation)) {
+            if let EventKind::Automation { name, report } = &event.fact
+                && *name == automation.name
+                && report.due == due
+            {
+                return Some(report.outcome);
+            }
+        }
+        search.numbers = page.rest;
+    }
+    None
 }
 
 /// A user who cannot log in is reported at its first missed deadline only.
@@ -198,8 +259,7 @@ async fn find_late(run: &Run, automation: &Automation, searched: u64, settled: u
 
         let numbers = searched + 1..=state.last_event_number();
         let evidence = Evidence::gather(&history, &state, &automation.spec, user, due..late_until, numbers).await;
-        let Some(late) = evidence.first_new_file(&(due..late_until), None).await.filter(|it| it.number <= settled)
-        else {
+        let Some(late) = evidence.late_file(&(due..late_until)).await.filter(|it| it.number <= settled) else {
             continue;
         };
 

@@ -1,11 +1,12 @@
-//! Finds the due times of a deadline, and their windows (protocol rule 23.6).
+//! Finds the due times of a deadline, their windows and their names (protocol rule 23.6).
 
 use std::ops::Range;
 
 use flotilla_archive::Gap;
-use flotilla_model::{Deadline, MarkValue, Outcome};
-use jiff::Timestamp;
+use flotilla_model::level::ORDERED_JOBS;
+use flotilla_model::{AutomationSpec, CalendarDate, Deadline, MarkValue, Outcome, Trigger, with_dates};
 use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan};
 
 /// The most days between two due times: a week for each skipped date, and one more.
 const MAX_DAYS_AHEAD: usize = 7 * 367 + 2;
@@ -72,6 +73,31 @@ pub fn missed_period(verdict: Option<&MarkValue>) -> Option<Range<u64>> {
     }
 }
 
+/// Returns the date that lies `days` before that of `due`, in the deadline's zone.
+fn date_before(spec: &AutomationSpec, due: u64, days: u8) -> Option<CalendarDate> {
+    let Trigger::Missing(deadline) = &spec.trigger else { return None };
+    let due_date = zone(&deadline.zone)?.to_datetime(moment(due)).date();
+
+    let date = due_date.checked_sub(i32::from(days).days()).ok()?;
+    Some(CalendarDate {
+        year: date.year().unsigned_abs(),
+        month: date.month().unsigned_abs(),
+        day: date.day().unsigned_abs(),
+    })
+}
+
+/// Returns whether a matching path has the date that `due` needs. It does if the patterns have no date.
+pub fn has_date_of(spec: &AutomationSpec, path: &[u8], due: u64) -> bool {
+    let is_dated = spec.names.iter().any(|pattern| with_dates(pattern, |_| None).is_some());
+    !is_dated || spec.path_mismatch_on(path, ORDERED_JOBS, &|days| date_before(spec, due, days)).is_none()
+}
+
+/// Returns the patterns that have a date, as they read for `due`. The text is empty if there are none.
+pub fn dated_names(spec: &AutomationSpec, due: u64) -> String {
+    let names = spec.names.iter().filter_map(|pattern| with_dates(pattern, |days| date_before(spec, due, days)));
+    Vec::from_iter(names).join(", ")
+}
+
 pub fn describe(gap: &Gap) -> String {
     match gap.first > gap.last {
         true => {
@@ -119,6 +145,18 @@ mod tests {
 
         assert_eq!(window(&deadline, sunday), saturday..sunday);
         assert_eq!(late_period(&deadline, sunday), sunday..ms("2027-03-28T08:00:00Z"));
+    }
+
+    #[test]
+    fn a_name_has_the_date_of_the_deadlines_zone() {
+        let deadline = Deadline { zone: "Europe/Berlin".into(), ..Deadline::default() };
+        let names = vec!["%date%".into(), "*.xml".into(), "%date-1:DD.MM.YY%".into()];
+        let spec = AutomationSpec { trigger: Trigger::Missing(deadline), names, ..AutomationSpec::default() };
+        let due = "2026-12-31T23:30:00Z".parse::<Timestamp>().unwrap().as_millisecond().unsigned_abs();
+
+        assert_eq!(dated_names(&spec, due), "2027-01-01, 31.12.26");
+        assert!(has_date_of(&spec, b"/2027-01-01", due));
+        assert!(!has_date_of(&spec, b"/2026-12-31", due));
     }
 
     #[test]

@@ -1,8 +1,13 @@
-//! Copies and moves the one version of a file that has arrived (protocol rules 23.4 and 23.5).
+//! Copies and moves the one version of a file that has arrived (protocol rules 23.4, 23.5 and 23.14).
 //!
-//! Any step may be the last before a crash. So a source is removed only after its copy is stored and logged.
+//! Any step may be the last before a crash. So a file is logged before it gets its name at the target, and a source is
+//! removed only after that.
 
+mod batch;
+mod copy;
+mod earlier;
 mod names;
+mod publish;
 mod rights;
 mod source;
 mod target;
@@ -10,19 +15,18 @@ mod target;
 use std::sync::Arc;
 
 use flotilla_model::command::QueueStep;
-use flotilla_model::{Automation, Delivered, Destination, Event, FileVerb, MarkValue, Outcome, PendingFile};
-use flotilla_vfs::{GuardRef, VfsError};
-use tokio::time::timeout;
+use flotilla_model::{Automation, Delivered, Destination, Event, MarkValue, Outcome, PendingFile, Publication};
+use flotilla_vfs::{GuardRef, InodeName, VfsError};
 
+pub(super) use self::batch::deliver;
 pub(super) use self::names::NumberedNames;
+use self::publish::Prepared;
 use self::source::Source;
-use self::target::Target;
-use super::order::SECOND_LOOK;
 use super::run::Run;
 use crate::jobs::no_links::NoLinkGuard;
 use crate::session::Work;
 use crate::session::mount::Mount;
-use crate::{FileError, FileStat, OpenFlags, Session, VPath};
+use crate::{FileError, FileStat, Session, VPath};
 
 const NO_LINKS: &str = "an automation follows no symlink";
 
@@ -68,38 +72,66 @@ impl From<FileError> for Stop {
     }
 }
 
-pub(super) struct Delivery<'a> {
-    pub run: &'a Run,
-    pub automation: &'a Automation,
-    pub event: &'a Event,
-    pub session: &'a Session,
-    pub numbered: &'a NumberedNames,
-    /// The job's row, if it has one.
-    pub file: Option<Arc<PendingFile>>,
-    /// Whether an earlier attempt may have had an effect.
-    pub is_retry: bool,
-    pub done: Delivered,
+/// One of the two ways on which a job takes its file to a destination.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leg {
+    Copy,
+    Move,
 }
 
-impl Delivery<'_> {
-    /// Returns `None` if the outcome is recorded already, and only a kept version was left to remove.
-    pub async fn run(&mut self) -> Result<Option<Outcome>, Stop> {
-        let spec = &self.automation.spec;
-        let source = Source::of(self).await?;
-        if self.file.as_ref().is_some_and(|file| file.is_delivered) {
-            source.remove_kept().await.map_err(|error| Stop::Passing(error.to_string()))?;
-            return Ok(None);
-        }
-        if !spec.has_destination() {
-            return Err(Stop::failed("the automation no longer copies or moves"));
-        }
+/// One attempt at one job.
+pub(super) struct Delivery<'a> {
+    run: &'a Run,
+    automation: &'a Automation,
+    pub event: &'a Event,
+    session: &'a Session,
+    numbered: &'a NumberedNames,
+    /// The job's row, if it has one.
+    file: Option<Arc<PendingFile>>,
+    /// Whether an earlier attempt may have had an effect that is not logged. That happens only below level 15.
+    pub is_retry: bool,
+    pub done: Delivered,
+    publication: Option<Publication>,
+    /// Whether the log lacks a change of `done` or `publication`.
+    has_news: bool,
+    /// The file that waits for its name.
+    prepared: Option<Prepared>,
+    /// The source, once its copy is at the move's target.
+    to_remove: Option<Source>,
+}
 
-        if let Some(to) = spec.copy_to.as_ref().filter(|_| self.done.copy.is_none()) {
-            self.copy_to(&source, to).await.map_err(|stop| stop.on_the_way(to))?;
+impl<'a> Delivery<'a> {
+    pub fn new(
+        run: &'a Run,
+        automation: &'a Automation,
+        event: &'a Event,
+        session: &'a Session,
+        numbered: &'a NumberedNames,
+    ) -> Delivery<'a> {
+        let state = run.state();
+        Delivery {
+            run,
+            automation,
+            event,
+            session,
+            numbered,
+            file: state.pending_file(&run.id, event.number).cloned(),
+            is_retry: false,
+            done: state.delivered(&run.id, event.number),
+            publication: state.publication(&run.id, event.number).cloned(),
+            has_news: false,
+            prepared: None,
+            to_remove: None,
         }
-        let Some(to) = &spec.move_to else { return Ok(Some(Outcome::Copied)) };
-        self.move_to(&source, to).await.map_err(|stop| stop.on_the_way(to))?;
-        Ok(Some(Outcome::Moved))
+    }
+
+    /// Returns whether the outcome is recorded already, and only a kept version is left to remove.
+    pub fn is_recorded(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.is_delivered)
+    }
+
+    pub async fn remove_kept(&self) -> Result<(), Stop> {
+        Source::of(self).await?.remove_kept().await.map_err(|error| Stop::Passing(error.to_string()))
     }
 
     /// Removes the copy that was kept for an upload which has failed. If that fails, it shows under its side name.
@@ -111,64 +143,63 @@ impl Delivery<'_> {
         }
     }
 
-    async fn target(&self, source: &Source, to: &Destination) -> Result<Target, Stop> {
-        let target = Target::of(self, source, to).await?;
-        self.authorize(source, &target).await?;
-        Ok(target)
-    }
+    /// Removes the source of a move. Returns `false` if it was gone, which a client's rename may explain.
+    async fn remove_source(&self) -> Result<bool, Stop> {
+        let Some(source) = &self.to_remove else { return Ok(true) };
+        self.check_logged()?;
+        let Some(removed) = source.remove(self.done.source_mtime).await? else { return Ok(false) };
 
-    async fn copy_to(&mut self, source: &Source, to: &Destination) -> Result<(), Stop> {
-        let target = self.target(source, to).await?;
-        let (name, file) = target.copy_of(self, source).await?;
-        self.done.copy = Some(target.shown(&name));
-        target.report_copy(&name, &file).await?;
-        if self.automation.spec.move_to.is_some() { self.log_progress().await } else { Ok(()) }
-    }
-
-    async fn move_to(&mut self, source: &Source, to: &Destination) -> Result<(), Stop> {
-        let target = self.target(source, to).await?;
-        let renames = target.is_in_view() && target.mount.at == source.mount.at && !source.mount.root.has_objects();
-
-        if self.done.moved.is_none() {
-            source.check_removable().await?;
-            if renames {
-                let (from, name) = target.rename_from(self, source).await?;
-                self.done.moved = Some(target.shown(&name));
-                return Ok(source.mount.report_rename_to(&from, &target.mount, &name).await?);
-            }
-
-            if let Ok(found) = source.find().await {
-                source.mount.call_pre_hook(FileVerb::Delete, &found.name, &[], OpenFlags::default()).await?;
-            }
-            let (name, file) = target.copy_of(self, source).await?;
-            self.done.moved = Some(target.shown(&name));
-            self.done.source_mtime = file.mtime;
-            self.log_progress().await?;
-        }
-
-        let Some(removed) = source.remove(self.done.source_mtime).await? else {
-            self.await_rename().await;
-            return Ok(());
-        };
         let moved = self.done.moved.as_deref().unwrap_or_default();
-        if target.is_in_view() {
+        if moved.starts_with(b"/") {
             let (mount, name) = self.session.resolve(moved).await?;
-            return Ok(source.mount.report_rename_to(&removed.name, &mount, &name).await?);
+            source.mount.report_rename_to(&removed.name, &mount, &name).await?;
+        } else {
+            source.mount.report_move(&removed.name, removed.file.size, moved).await?;
         }
-        Ok(source.mount.report_move(&removed.name, removed.file.size, moved).await?)
+        Ok(true)
     }
 
-    /// Waits for the event of a rename that may have taken the source away. Its job then only removes the source.
-    async fn await_rename(&self) {
-        let is_superseded = self.session.await_state(|_| !self.run.is_pending(self.event.number));
-        let _ = timeout(SECOND_LOOK, is_superseded).await;
+    /// Sets the file that the next log entry names. Below level 15 the log has no place for it.
+    fn set_publication(&mut self, publication: &Publication) {
+        if self.run.logs_deliveries() {
+            self.publication = Some(publication.clone());
+            self.has_news = true;
+        }
     }
 
-    async fn log_progress(&self) -> Result<(), Stop> {
-        let (subject, value) = (self.event.number.to_string(), Some(MarkValue::Delivered(self.done.clone())));
-        let is_logged = self.run.step(QueueStep::Mark { subject, value, report: None }).await;
-        if is_logged { Ok(()) } else { Err(Stop::Passing("another node runs the automation".into())) }
+    /// Returns the step that logs how far the job has come.
+    fn progress(&self) -> QueueStep {
+        let value = MarkValue::of_progress(self.done.clone(), self.publication.clone());
+        QueueStep::Mark { subject: self.event.number.to_string(), value: Some(value), report: None }
     }
+
+    /// Fails unless apply has taken the job's progress. It does not after a dismissal.
+    fn check_logged(&self) -> Result<(), FileError> {
+        let state = self.run.state();
+        let heir = state.heir_of(&self.run.id, self.event.number);
+        if heir.is_some_and(|heir| state.publication(&self.run.id, heir) == self.publication.as_ref()) {
+            return Ok(());
+        }
+        Err(FileError::Unavailable("the job has ended meanwhile".into()))
+    }
+}
+
+/// Logs the news of all jobs in one entry.
+async fn log_news(jobs: &mut [Delivery<'_>]) -> Result<(), FileError> {
+    let steps = Vec::from_iter(jobs.iter().filter(|job| job.has_news).map(Delivery::progress));
+    if !steps.is_empty() && !jobs[0].run.steps(steps).await {
+        return Err(FileError::Unavailable("another node runs the automation".into()));
+    }
+
+    for job in jobs {
+        job.has_news = false;
+    }
+    Ok(())
+}
+
+/// Returns an inode as the log has it.
+fn logged(inode: InodeName) -> (u64, i64) {
+    (inode.inode, inode.birth_ns)
 }
 
 /// Returns a guard for operations on `paths` that follows no symlink.

@@ -13,19 +13,17 @@ use flotilla_model::{
 };
 use flotilla_vfs::{FileStat, VfsResult, split_side_name};
 
+use super::order::folders_above;
 use super::user_folder::UserFolder;
-use crate::events::file_trail::{periods_in_doubt, seconds_between};
+use crate::events::file_trail::{MAX_NEIGHBOURS, periods_in_doubt, seconds_between};
 use crate::events::folder_trail::{FolderTrail, PastDelivery};
 use crate::rules::patterns::path_below;
 use crate::rules::wall_time;
 use crate::session::announcements::can_list;
 use crate::session::mount::file_search::{find_files, version_of};
-use crate::session::mount::pending_files_at;
+use crate::session::mount::{is_jobs_side_name, pending_files_at};
 use crate::storages::breaks::is_older;
 use crate::{Core, VPath};
-
-/// The most users near a folder that are looked at. With more, all of its files count as shared.
-const MAX_NEIGHBOURS: usize = 1_000;
 
 pub struct ExistingFile {
     /// What queues its job.
@@ -98,7 +96,7 @@ impl Core {
                 let is_covered = user.rules.mount_of(&shown).map(|(covering, _)| covering) != mount;
 
                 // A version that the state knows as kept goes by its side name, which matches nothing.
-                let is_kept = split_side_name(path.name()).is_some_and(|(mark, _)| state.is_side_mark_in_use(mark));
+                let is_kept = is_jobs_side_name(&state, &folder.location, path);
                 let is_known = is_kept && unlogged_keeper(&state, automation, &folder, path).is_none();
                 let former = if is_known { None } else { former_path(path) };
                 let meant = former.map_or_else(|| shown.clone(), |former| folder.client_path(&former));
@@ -144,7 +142,10 @@ impl Core {
                     continue;
                 }
 
-                let standing = if job_at(&state, automation, folder, path).is_some() {
+                let has_job = job_at(&state, automation, folder, path).is_some();
+                let standing = if trail.may_be_delivered(automation, &shown, &folder.location, file, has_job) {
+                    Standing::Unknown
+                } else if has_job {
                     Standing::GivenUp
                 } else if !is_recorded && shared.iter().any(|root| holds(root, &folder.location, path)) {
                     Standing::Shared
@@ -282,10 +283,13 @@ fn waiting_jobs(state: &State, automation: &Automation, user: &User, trail: &Fol
     jobs
 }
 
-/// Returns a rank before the waiting jobs that have arrived after a file without an event.
+/// Returns a rank before the waiting jobs that have arrived after a file without an event, in its folder or above it.
 fn rank_by_time(waiting: &WaitingJobs, path: &[u8], file: &FileStat) -> Option<u64> {
     let changed_ms = file.ctime.0.saturating_mul(1_000).saturating_add(i64::from(file.ctime.1 / 1_000_000));
-    let later = waiting.get(&folder_key(path))?.iter().filter(|(arrived_ms, _)| *arrived_ms >= changed_ms);
+    let folders = folders_above(path).into_iter().chain([folder_key(path)]);
+    let near = folders.filter_map(|folder| waiting.get(&folder)).flatten();
+
+    let later = near.filter(|(arrived_ms, _)| *arrived_ms >= changed_ms);
     later.map(|(_, rank)| rank.saturating_sub(1)).min()
 }
 

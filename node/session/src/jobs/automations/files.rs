@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::text;
+use flotilla_archive::{ChainedEvent, text};
 use flotilla_model::command::QueueStep;
 use flotilla_model::event::EventKind;
 use flotilla_model::{
@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout};
 
-use super::delivery::{Delivery, NumberedNames, Stop};
+use super::delivery::{self, Delivery, NumberedNames, Stop};
 use super::existing::{ExistingFile, Standing};
 use super::order::{Cause, Delay};
-use super::queue::Worker;
+use super::queue::{Tried, Worker};
 use super::run::{Run, about};
 use super::user_folder::UserFolder;
 use crate::events::notices::reason_in;
@@ -30,6 +30,8 @@ use crate::{Session, VPath};
 const SESSION_IDLE_TIME: Duration = Duration::from_secs(1);
 /// The time after which a look at a user's files counts as failed.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The size of the later files at which a batch ends, because the first one waits for their copies.
+const MAX_BATCH_BYTES: u64 = 16 << 20;
 const DOUBT: &str = "a node stopped during a session of the user";
 
 type SharedSession = Arc<OnceCell<(Slotless, Arc<Session>)>>;
@@ -92,40 +94,42 @@ impl Files {
         &self,
         run: &Run,
         automation: &Automation,
-        event: &Event,
+        events: &[ChainedEvent],
         user: &User,
         has_vanished: bool,
-    ) -> Result<Option<OutcomeReport>, Delay> {
+    ) -> Result<Vec<Option<OutcomeReport>>, Delay> {
+        let event = &events[0];
         let job = event.number;
         let (_shared, session) = self.session_of(run, user).await.map_err(Delay::failure)?;
         let has_begun = self.begin(run, job).await?;
 
-        let state = run.state();
         if !run.is_pending(job) {
             // An arrival has superseded the job, so apply ignores the report.
-            return Ok(Some(about(event)));
+            return Ok(vec![Some(about(event))]);
         }
-        if let Some(delay) = run.obstacle(&state, job) {
+        if let Some(delay) = run.obstacle(&run.state(), job) {
             return Err(delay);
         }
 
-        // The history may lack an earlier delivery of a file that `automation run` has found.
-        let was_found = matches!(event.fact, EventKind::FileFound { automation: Some(_), .. });
-        let mut delivery = Delivery {
-            run,
-            automation,
-            event,
-            session: &session,
-            numbered: &self.numbered,
-            file: state.pending_file(&run.id, job).cloned(),
-            is_retry: has_begun || was_found,
-            done: state.delivered(&run.id, job),
-        };
-        drop(state);
+        let batch = events[..batch_length(run, automation, events)].iter();
+        let mut jobs =
+            Vec::from_iter(batch.map(|event| Delivery::new(run, automation, event, &session, &self.numbered)));
 
-        let (outcome, reason) = match Box::pin(delivery.run()).await {
-            Ok(None) => return Ok(None),
-            Ok(Some(outcome)) => {
+        // Below level 15, `automation run` leaves it to equal bytes to show an earlier delivery.
+        let was_found = matches!(event.fact, EventKind::FileFound { automation: Some(_), .. });
+        jobs[0].is_retry = (has_begun || was_found) && !run.logs_deliveries();
+
+        let delivered = if jobs[0].is_recorded() {
+            match jobs[0].remove_kept().await {
+                Ok(()) => return Ok(vec![None]),
+                Err(stop) => Err(stop),
+            }
+        } else {
+            Box::pin(delivery::deliver(&mut jobs)).await
+        };
+
+        let (outcome, reason) = match delivered {
+            Ok(outcome) => {
                 self.begun.lock().remove(&job);
                 (outcome, String::new())
             }
@@ -136,15 +140,64 @@ impl Files {
             }
             Err(Stop::Final(outcome, reason)) => {
                 if outcome == Outcome::Gone {
-                    delivery.remove_unused_copy().await;
+                    jobs[0].remove_unused_copy().await;
                 }
                 (outcome, reason)
             }
         };
 
-        let copied_to = delivery.done.copy.unwrap_or_default();
-        let moved_to = delivery.done.moved.unwrap_or_default();
-        Ok(Some(OutcomeReport { outcome, copied_to, moved_to, reason, ..about(event) }))
+        let mut reports = Vec::new();
+        for job in jobs {
+            let copied_to = job.done.copy.unwrap_or_default();
+            let moved_to = job.done.moved.unwrap_or_default();
+            reports.push(Some(OutcomeReport {
+                outcome,
+                copied_to,
+                moved_to,
+                reason: reason.clone(),
+                ..about(job.event)
+            }));
+        }
+        Ok(reports)
+    }
+
+    /// Returns the outcomes of the first jobs, or why the first one has none.
+    async fn try_batch(
+        &self,
+        run: &Run,
+        automation: &Automation,
+        events: &[ChainedEvent],
+        has_vanished: bool,
+    ) -> Result<Vec<Option<OutcomeReport>>, Delay> {
+        let event = &events[0];
+        let is_delivered = run.state().pending_file(&run.id, event.number).is_some_and(|file| file.is_delivered);
+        let failed = |report| Ok(vec![(!is_delivered).then_some(OutcomeReport { outcome: Outcome::Failed, ..report })]);
+
+        // These reports name no file, because the user's name may now be somebody else's.
+        recheck_user(run, automation, event).await.map_err(Delay::failure)?;
+        if let Err(reason) = run.check_user(automation, event) {
+            return failed(OutcomeReport { reason, ..OutcomeReport::default() });
+        }
+        let user = event.fact.username().and_then(|name| run.state().user(name).cloned());
+        if event.job_file().is_none() {
+            let reason = resolve_doubt(run, automation, user.as_deref()).await;
+            return Ok(vec![reason.map(|reason| OutcomeReport { outcome: Outcome::Unknown, reason, ..about(event) })]);
+        }
+        let Some(user) = user else {
+            return failed(OutcomeReport { reason: "the user was removed".into(), ..OutcomeReport::default() });
+        };
+
+        if matches!(event.fact, EventKind::FileFound { .. }) && version_in(&event.details).is_none() {
+            let reason = format!("{}; `automation run` queues the other files", reason_in(event));
+            return Ok(vec![Some(OutcomeReport { outcome: Outcome::Unknown, reason, ..about(event) })]);
+        }
+
+        // Apply lets a job's session into a folder only for a selected user.
+        let needs_folder = automation.spec.destinations().any(|to| to.folder.is_some());
+        if needs_folder && !is_delivered && !automation.spec.selects(&user) {
+            return failed(OutcomeReport { reason: "the user no longer meets the filter".into(), ..about(event) });
+        }
+        self.deliver(run, automation, events, &user, has_vanished).await
     }
 }
 
@@ -155,43 +208,37 @@ impl Worker for Files {
         &self,
         run: &Run,
         automation: &Automation,
-        event: &Event,
+        events: &[ChainedEvent],
         has_vanished: bool,
-    ) -> Result<Option<OutcomeReport>, Delay> {
-        let is_delivered = run.state().pending_file(&run.id, event.number).is_some_and(|file| file.is_delivered);
-        let failed = |report| Ok((!is_delivered).then_some(OutcomeReport { outcome: Outcome::Failed, ..report }));
-
-        // These reports name no file, because the user's name may now be somebody else's.
-        recheck_user(run, automation, event).await.map_err(Delay::failure)?;
-        if let Err(reason) = run.check_user(automation, event) {
-            return failed(OutcomeReport { reason, ..OutcomeReport::default() });
+    ) -> Vec<Tried> {
+        match self.try_batch(run, automation, events, has_vanished).await {
+            Ok(reports) => reports.into_iter().map(Ok).collect(),
+            Err(delay) => vec![Err(delay)],
         }
-        let user = event.fact.username().and_then(|name| run.state().user(name).cloned());
-        if event.job_file().is_none() {
-            let reason = resolve_doubt(run, automation, user.as_deref()).await;
-            return Ok(reason.map(|reason| OutcomeReport { outcome: Outcome::Unknown, reason, ..about(event) }));
-        }
-        let Some(user) = user else {
-            return failed(OutcomeReport { reason: "the user was removed".into(), ..OutcomeReport::default() });
-        };
-
-        if matches!(event.fact, EventKind::FileFound { .. }) && version_in(&event.details).is_none() {
-            let reason = format!("{}; `automation run` queues the other files", reason_in(event));
-            return Ok(Some(OutcomeReport { outcome: Outcome::Unknown, reason, ..about(event) }));
-        }
-
-        // Apply lets a job's session into a folder only for a selected user.
-        let needs_folder = automation.spec.destinations().any(|to| to.folder.is_some());
-        if needs_folder && !is_delivered && !automation.spec.selects(&user) {
-            return failed(OutcomeReport { reason: "the user no longer meets the filter".into(), ..about(event) });
-        }
-        self.deliver(run, automation, event, &user, has_vanished).await
     }
 
     fn tidy(&self) {
         let mut sessions = self.sessions.lock();
         sessions.retain(|_, (shared, used)| Arc::strong_count(shared) > 1 || used.elapsed() < SESSION_IDLE_TIME);
     }
+}
+
+/// Returns how many jobs go together. The checks of the first one hold for the later ones too, if their user is the same.
+fn batch_length(run: &Run, automation: &Automation, events: &[ChainedEvent]) -> usize {
+    let state = run.state();
+    if state.pending_file(&run.id, events[0].number).is_some_and(|file| file.is_delivered) {
+        return 1;
+    }
+
+    let mut bytes = 0_u64;
+    for (at, event) in events.iter().enumerate().skip(1) {
+        let Some(version) = version_in(&event.details) else { return at };
+        bytes = bytes.saturating_add(version.size);
+        if bytes > MAX_BATCH_BYTES || run.check_user(automation, event).is_err() {
+            return at;
+        }
+    }
+    events.len()
 }
 
 /// Fails if a tenant's job would act with rights that the user's directory does not confirm.

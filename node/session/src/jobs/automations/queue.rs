@@ -1,23 +1,26 @@
 //! Works on the jobs of a queue in their order, and reports those that are stuck (protocol rule 23.7).
 
+mod attempt;
 mod outage;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use flotilla_archive::ChainedEvent;
-use flotilla_model::command::QueueStep;
+use flotilla_model::command::{MAX_STEPS, QueueStep};
 use flotilla_model::{
-    Automation, Event, JobState, LogIndex, Outcome, OutcomeReport, PendingFile, Queue, State, Username, folder_key,
+    Automation, Event, JobState, LogIndex, OutcomeReport, PendingFile, Queue, State, Username, folder_key,
 };
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep_until};
 
+pub(super) use self::attempt::{BATCH_TIME, Tried, Worker};
+use self::attempt::{attempt, give_up};
 use self::outage::Outage;
-use super::order::{Cause, Delay, Job, Line, Order};
-use super::run::{IDLE_TIME, NO_EVENT, Run, about};
+use super::order::{ALL_FOLDERS, Cause, Delay, Holds, Job, Line, Order, folders_above};
+use super::run::{IDLE_TIME, Run, about};
 
 /// The least time between two looks at the state. Each known job adds [`PAUSE_PER_JOB`].
 const TICK: Duration = Duration::from_millis(200);
@@ -35,29 +38,14 @@ const MAX_CHORES: usize = 8;
 /// The time between two looks at the file of a failed job that holds later ones.
 const HOLDER_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The work of one queue.
-pub(super) trait Worker: Sync {
-    /// The outcome of a job whose retries have run out.
-    const GIVEN_UP: Outcome;
-
-    /// Tries a job. `Ok(None)` ends it without an outcome. `has_vanished` says that the last attempt missed its file.
-    fn attempt(
-        &self,
-        run: &Run,
-        automation: &Automation,
-        event: &Event,
-        has_vanished: bool,
-    ) -> impl Future<Output = Result<Option<OutcomeReport>, Delay>> + Send;
-
-    /// Lets go of what no job has used lately.
-    fn tidy(&self) {}
-}
-
 /// What a task of the runner has done.
 enum Done {
-    Attempt(u64, Result<(), Delay>),
+    /// The jobs of a batch, and the results of those that were tried.
+    Attempt(Vec<u64>, Vec<Result<(), Delay>>),
     /// The events of jobs without a row, and the jobs whose events no archive has.
     Loaded(Vec<ChainedEvent>, Vec<u64>),
+    /// The events that have the paths of jobs with a row.
+    Located(Vec<ChainedEvent>),
     Chore(u64),
 }
 
@@ -69,13 +57,18 @@ struct Runner<'a, W> {
     /// The revision of the automation for which the jobs' waits were computed.
     revision: LogIndex,
     ready: VecDeque<u64>,
+    /// The first job of each running batch, and the other jobs of these batches.
     running: BTreeMap<u64, Option<Username>>,
-    /// The rank and the number of each line's first failed job whose file still stands.
-    holders: BTreeMap<Line, (u64, u64)>,
+    following: BTreeSet<u64>,
+    /// The failed jobs whose files still stand. Each holds its folder and those above it.
+    holders: Holds,
     holders_checked: BTreeMap<u64, Instant>,
     /// The jobs for which a report or a check runs.
     chores: BTreeSet<u64>,
     is_loading: bool,
+    /// The jobs with a row whose paths are still to be read from an archive.
+    unlocated: BTreeSet<u64>,
+    is_locating: bool,
     outage: Outage,
 }
 
@@ -89,10 +82,13 @@ pub(super) async fn work<W: Worker>(run: &Run, worker: &W) {
         revision: 0,
         ready: VecDeque::new(),
         running: BTreeMap::new(),
-        holders: BTreeMap::new(),
+        following: BTreeSet::new(),
+        holders: Holds::default(),
         holders_checked: BTreeMap::new(),
         chores: BTreeSet::new(),
         is_loading: false,
+        unlocated: BTreeSet::new(),
+        is_locating: false,
         outage: Outage::default(),
     };
     let mut next_look = Instant::now();
@@ -133,6 +129,7 @@ impl<W: Worker> Runner<'_, W> {
             .retain(|number, job| !is_changed && pending.binary_search(&number).is_ok() && !has_left_line(number, job));
         self.add_jobs(&state, &automation, &pending);
         self.find_holders(&state);
+        self.locate_jobs();
 
         self.ready.clear();
         let mut ready_of_user = BTreeMap::<_, usize>::new();
@@ -166,12 +163,14 @@ impl<W: Worker> Runner<'_, W> {
                 continue;
             } else if let Some(file) = file.filter(|file| file.is_delivered) {
                 // The removal of a kept version frees quota, and need not wait for its turn.
-                self.order.add((job, job), Line { username: Some(file.username.clone()), folder: job }, Duration::ZERO);
+                let line = Line { username: Some(file.username.clone()), folder: job };
+                self.order.add((job, job), line, Vec::new(), Duration::ZERO);
             } else if let Some(file) = file {
                 let line = Line { username: Some(file.username.clone()), folder: file.folder };
-                self.order.add((file.rank, job), line, Duration::from_millis(state.wait_left_ms(file)));
+                let above = self.folders_above_job(state, job);
+                self.order.add((file.rank, job), line, above, Duration::from_millis(state.wait_left_ms(file)));
             } else if let Some(event) = event {
-                self.order.add((job, job), line_of(event), self.run.wait_for(automation, event));
+                self.add_from_event(automation, event);
             }
         }
 
@@ -185,38 +184,79 @@ impl<W: Worker> Runner<'_, W> {
         }
     }
 
+    /// Adds a job that has no row.
+    fn add_from_event(&mut self, automation: &Automation, event: &Event) {
+        let OutcomeReport { username, path, .. } = about(event);
+        let folder = if path.is_empty() { event.number } else { folder_key(&path) };
+
+        let wait = self.run.wait_for(automation, event);
+        self.order.add((event.number, event.number), Line { username, folder }, folders_above(&path), wait);
+    }
+
+    /// Returns the folders above a job with a row. Only its event has the path, and that may have left the state.
+    fn folders_above_job(&mut self, state: &State, job: u64) -> Vec<u64> {
+        if let Some(event) = state.events_in(job..=job).next() {
+            return folders_above(&about(event).path);
+        }
+
+        self.unlocated.insert(job);
+        vec![ALL_FOLDERS]
+    }
+
+    /// Starts to read the oldest unknown paths. A job whose event no archive has goes on holding all folders.
+    fn locate_jobs(&mut self) {
+        if self.is_locating || self.unlocated.is_empty() {
+            return;
+        }
+
+        let run = self.run;
+        let oldest = BTreeSet::from_iter(std::iter::from_fn(|| self.unlocated.pop_first()).take(MAX_LOADED));
+        self.is_locating = true;
+        self.tasks.push(async move { Done::Located(run.load_events(oldest).await.0) }.boxed());
+    }
+
     fn find_holders(&mut self, state: &State) {
-        self.holders.clear();
         if self.run.queue != Queue::Files {
             return;
         }
 
-        for job in state.jobs(&self.run.id, Queue::Files, JobState::GivenUp) {
-            if let Some(file) = state.pending_file(&self.run.id, job) {
-                self.add_holder(file);
+        let id = &self.run.id;
+        for job in self.holders.numbers() {
+            if !state.has_job(id, Queue::Files, JobState::GivenUp, job) || state.pending_file(id, job).is_none() {
+                self.holders.remove(job);
+            }
+        }
+
+        for job in state.jobs(id, Queue::Files, JobState::GivenUp) {
+            if let Some(file) = state.pending_file(id, job) {
+                self.add_holder(state, file);
             }
         }
         self.holders_checked.retain(|_, checked| checked.elapsed() < HOLDER_INTERVAL);
     }
 
-    fn add_holder(&mut self, file: &PendingFile) {
-        let line = Line { username: Some(file.username.clone()), folder: file.folder };
-        let first = self.holders.entry(line).or_insert((file.rank, file.job));
-        *first = (file.rank, file.job).min(*first);
+    fn add_holder(&mut self, state: &State, file: &PendingFile) {
+        if self.holders.contains(file.job) {
+            return;
+        }
+
+        let mut folders = self.folders_above_job(state, file.job);
+        folders.push(file.folder);
+        self.holders.put((file.rank, file.job), Some(file.username.clone()), folders);
     }
 
     /// Looks at the first jobs of a line, and returns those that may start.
     fn review(&mut self, state: &State, line: &Line) -> Vec<u64> {
         let run = self.run;
-        let first_failed = self.holders.get(line).copied();
+        let first_failed = self.holders.first(line, |_| true);
         let holder_of = |job| first_failed.filter(|failed| *failed < state.rank_of(&run.id, job)).map(|(_, job)| job);
-        let running = &self.running;
+        let is_running = |job: u64| self.running.contains_key(&job) || self.following.contains(&job);
 
         let front = self.order.front(line, |number, job| {
             let begun_job = state.pending_file(&run.id, number).and_then(|file| file.begun_job);
             job.obstacle = match holder_of(number) {
                 Some(failed) => Some(held_by(failed)),
-                None if begun_job.is_some_and(|earlier| running.contains_key(&earlier)) => {
+                None if begun_job.is_some_and(is_running) => {
                     Some(Delay { cause: Cause::OtherJob, reason: "the file is being copied under its old name".into() })
                 }
                 None => run.obstacle(state, number),
@@ -272,48 +312,122 @@ impl<W: Worker> Runner<'_, W> {
                 self.running.values().filter(|other| Some(*other) == username).count() < MAX_RUNNING_PER_USER
             };
             let Some(number) = self.ready.iter().position(has_room).and_then(|at| self.ready.remove(at)) else { break };
-            let Some(job) = self.order.get_mut(number).filter(|job| job.may_start()) else { continue };
-
-            job.running_since = Some(Instant::now());
-            self.running.insert(number, job.line.username.clone());
+            let Some(job) = self.order.get(number).filter(|job| job.may_start()) else { continue };
 
             let (run, worker) = (self.run, self.worker);
             let has_vanished = job.has_vanished();
             let is_last = job.time_at_front() >= run.retry_time.unwrap_or_default();
-            let attempt =
-                async move { Done::Attempt(number, attempt(run, worker, number, has_vanished, is_last).await) };
+            let batch = self.batch_from(number, &job.line);
+
+            self.running.insert(number, job.line.username.clone());
+            self.following.extend(&batch[1..]);
+            self.set_running_since(&batch, Some(Instant::now()));
+
+            let attempt = async move {
+                let results = attempt(run, worker, &batch, has_vanished, is_last).await;
+                Done::Attempt(batch, results)
+            };
             self.tasks.push(attempt.boxed());
+        }
+    }
+
+    /// Returns a job that may start, and the jobs behind it that nothing else holds up.
+    fn batch_from(&self, first: u64, line: &Line) -> Vec<u64> {
+        let mut batch = vec![first];
+        if !self.run.logs_deliveries() {
+            return batch;
+        }
+
+        let state = self.run.state();
+        let first_failed = self.holders.first(line, |_| true);
+        for (rank, job) in self.order.followers(first).take(MAX_STEPS - 1) {
+            let is_held = first_failed.is_some_and(|failed| failed < (rank, job));
+            let is_heir = state.pending_file(&self.run.id, job).is_some_and(|file| file.begun_job.is_some());
+            if is_held || is_heir {
+                break;
+            }
+            batch.push(job);
+        }
+        batch
+    }
+
+    fn set_running_since(&mut self, batch: &[u64], since: Option<Instant>) {
+        for number in batch {
+            if let Some(job) = self.order.get_mut(*number) {
+                job.running_since = since;
+            }
         }
     }
 
     fn take(&mut self, done: Done) {
         match done {
-            Done::Attempt(number, result) => self.end_attempt(number, result),
+            Done::Attempt(batch, results) => self.end_batch(&batch, results),
             Done::Chore(job) => _ = self.chores.remove(&job),
             Done::Loaded(events, missing) => {
                 self.is_loading = false;
                 let Some((automation, _)) = self.run.current() else { return };
 
                 for event in events {
-                    let wait = self.run.wait_for(&automation, &event);
-                    self.order.add((event.number, event.number), line_of(&event), wait);
+                    self.add_from_event(&automation, &event);
                 }
                 for job in missing {
-                    self.order.add((job, job), Line { username: None, folder: job }, Duration::ZERO);
+                    self.order.add((job, job), Line { username: None, folder: job }, Vec::new(), Duration::ZERO);
+                }
+            }
+            Done::Located(events) => {
+                for event in events {
+                    let path = about(&event).path;
+                    let mut folders = folders_above(&path);
+                    self.order.locate(event.number, folders.clone());
+
+                    folders.push(folder_key(&path));
+                    self.holders.locate(event.number, folders);
+                }
+
+                self.is_locating = false;
+                if self.run.current().is_some() {
+                    self.locate_jobs();
                 }
             }
         }
     }
 
-    fn end_attempt(&mut self, number: u64, result: Result<(), Delay>) {
-        self.running.remove(&number);
+    fn end_batch(&mut self, batch: &[u64], results: Vec<Result<(), Delay>>) {
+        self.running.remove(&batch[0]);
+        self.following.retain(|job| !batch.contains(job));
+        self.set_running_since(batch, None);
+        let Some(line) = self.order.get(batch[0]).map(|job| job.line.clone()) else { return };
+
+        let state = self.run.state();
+        for (number, result) in batch.iter().zip(results) {
+            self.end_attempt(&state, *number, result);
+        }
+
+        // A job's successor may not be in the line yet.
+        let mut new = Vec::new();
+        if self.order.get(batch[0]).is_none()
+            && let Some((automation, _)) = self.run.current()
+        {
+            let later = state.jobs(&self.run.id, self.run.queue, JobState::Pending).rev();
+            new.extend(later.take(MAX_LOADED).take_while(|job| self.order.get(*job).is_none()));
+            new.reverse();
+            if new.len() < MAX_LOADED {
+                self.add_jobs(&state, &automation, &new);
+            }
+        }
+
+        // New jobs wait for the next look at the state, so that a runner which keeps up gets batches too.
+        let ready = self.review(&state, &line);
+        let gathers = self.run.logs_deliveries();
+        self.ready.extend(ready.into_iter().filter(|job| !gathers || !new.contains(job)));
+    }
+
+    fn end_attempt(&mut self, state: &State, number: u64, result: Result<(), Delay>) {
         if self.run.queue == Queue::Call {
             self.outage.record(number, result.as_ref().err());
         }
 
-        let state = self.run.state();
         let Some(job) = self.order.get_mut(number) else { return };
-        let line = job.line.clone();
         let file = state.pending_file(&self.run.id, number);
         let is_pending = state.has_job(&self.run.id, self.run.queue, JobState::Pending, number);
 
@@ -328,22 +442,8 @@ impl<W: Worker> Runner<'_, W> {
         if let Some(file) = file
             && state.has_job(&self.run.id, Queue::Files, JobState::GivenUp, number)
         {
-            self.add_holder(file);
+            self.add_holder(state, file);
         }
-
-        // The job's successor may not be in the line yet.
-        if self.order.get(number).is_none()
-            && let Some((automation, _)) = self.run.current()
-        {
-            let later = state.jobs(&self.run.id, self.run.queue, JobState::Pending).rev();
-            let mut new = Vec::from_iter(later.take(MAX_LOADED).take_while(|job| self.order.get(*job).is_none()));
-            new.reverse();
-            if new.len() < MAX_LOADED {
-                self.add_jobs(&state, &automation, &new);
-            }
-        }
-        let ready = self.review(&state, &line);
-        self.ready.extend(ready);
     }
 }
 
@@ -358,14 +458,9 @@ impl<'a, W> Runner<'a, W> {
     }
 }
 
-fn line_of(event: &Event) -> Line {
-    let OutcomeReport { username, path, .. } = about(event);
-    let folder = if path.is_empty() { event.number } else { folder_key(&path) };
-    Line { username, folder }
-}
-
 fn held_by(failed: u64) -> Delay {
-    let reason = format!("job {failed} has failed, and holds the later files of its folder: resend or dismiss it");
+    let reason =
+        format!("job {failed} has failed, and holds the later files in and above its folder: resend or dismiss it");
     Delay { cause: Cause::OtherJob, reason }
 }
 
@@ -380,42 +475,4 @@ fn stuck_reason(run: &Run, state: &State, number: u64, job: &Job) -> Option<Stri
         Some(delay) if delay.cause != Cause::Vanished => Some(delay.reason.clone()),
         _ => runs_long.then(|| "its attempt is still running".to_owned()),
     }
-}
-
-/// Tries a job, and logs its outcome. With `is_last`, a failure gives it up.
-async fn attempt<W: Worker>(run: &Run, worker: &W, job: u64, has_vanished: bool, is_last: bool) -> Result<(), Delay> {
-    let Some((automation, _)) = run.current().filter(|_| run.is_pending(job)) else { return Ok(()) };
-    let tried = match run.event(job).await {
-        Some(event) => worker.attempt(run, &automation, &event, has_vanished).await,
-        None => Err(Delay::failure(NO_EVENT)),
-    };
-
-    match tried {
-        Ok(Some(report)) => run.finish(vec![job], report).await,
-        Ok(None) => _ = run.step(QueueStep::Drop(job)).await,
-        Err(delay) if delay.cause == Cause::Vanished => return Err(delay),
-        Err(delay) if is_last => {
-            give_up::<W>(run, job, delay.clone()).await;
-            return Err(delay);
-        }
-        Err(delay) => {
-            run.note_problem(delay.reason.clone()).await;
-            return Err(delay);
-        }
-    }
-    Ok(())
-}
-
-async fn give_up<W: Worker>(run: &Run, job: u64, Delay { cause, reason }: Delay) {
-    // Only the removal of a kept version is left, and that version then shows under its side name.
-    if run.state().pending_file(&run.id, job).is_some_and(|file| file.is_delivered) {
-        run.step(QueueStep::Drop(job)).await;
-        return;
-    }
-
-    // A file that is never finished must not hold the later ones, as a failed job would.
-    let is_unfinished = cause == Cause::BeingWritten && run.queue == Queue::Files;
-    let outcome = if is_unfinished { Outcome::Replaced } else { W::GIVEN_UP };
-    let about = run.event(job).await.map(|event| about(&event)).unwrap_or_default();
-    run.finish(vec![job], OutcomeReport { outcome, reason, ..about }).await;
 }

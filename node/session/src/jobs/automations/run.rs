@@ -8,7 +8,7 @@ use flotilla_archive::{ChainedEvent, Search, text};
 use flotilla_cluster::{Lease, RetriedCommand, RetryPolicy};
 use flotilla_model::command::{AutomationCommand, AutomationStep, QueueStep};
 use flotilla_model::event::EventKind;
-use flotilla_model::level::ORDERED_JOBS;
+use flotilla_model::level::{LOGGED_DELIVERIES, ORDERED_JOBS};
 use flotilla_model::{
     Automation, AutomationId, Command, Event, JobState, Outcome, OutcomeReport, PendingFile, Queue, QueueState, State,
     file_of,
@@ -86,6 +86,11 @@ impl Run {
         self.state().feature_level() >= ORDERED_JOBS
     }
 
+    /// Returns whether all nodes know hidden copies, and commands with several steps.
+    pub fn logs_deliveries(&self) -> bool {
+        self.state().feature_level() >= LOGGED_DELIVERIES
+    }
+
     pub fn stuck_time(&self) -> Duration {
         self.core.services.config.stuck_job_time
     }
@@ -157,25 +162,52 @@ impl Run {
         self.submit(AutomationStep::Run(self.queue, step)).await
     }
 
+    /// Like [`Self::step`], for several steps. From level 15 they share one entry.
+    pub async fn steps(&self, steps: Vec<QueueStep>) -> bool {
+        if !steps.is_empty() && self.logs_deliveries() {
+            return self.submit(AutomationStep::RunAll(self.queue, steps)).await;
+        }
+
+        for step in steps {
+            if !self.step(step).await {
+                return false;
+            }
+        }
+        true
+    }
+
     async fn submit(&self, step: AutomationStep) -> bool {
         let command = Command::Automation(Box::new(AutomationCommand { id: self.id.clone(), step }));
         let retried = RetriedCommand::new(&self.lease, command, RetryPolicy::Endless);
         self.core.services.cluster.submit_with_retry(retried, drop).await.is_ok_and(|outcome| outcome.reply.is_ok())
     }
 
-    pub async fn finish(&self, jobs: Vec<u64>, mut report: OutcomeReport) {
-        let Some(&first) = jobs.first() else { return };
-        let has_file = self.state().pending_file(&self.id, first).is_some();
-        if report.outcome == Outcome::Failed && has_file && !report.path.is_empty() {
-            report.reason += "; later files of its folder wait until you resend or dismiss the job";
+    pub async fn finish(&self, jobs: Vec<u64>, report: OutcomeReport) {
+        self.finish_each(vec![(jobs, report)]).await;
+    }
+
+    /// Logs outcomes in their order, each with its jobs.
+    pub async fn finish_each(&self, ended: Vec<(Vec<u64>, OutcomeReport)>) {
+        let mut steps = Vec::new();
+        let mut given_up = Vec::new();
+        for (jobs, mut report) in ended {
+            let Some(&first) = jobs.first() else { continue };
+            let has_file = self.state().pending_file(&self.id, first).is_some();
+            if matches!(report.outcome, Outcome::Failed | Outcome::Unknown) && has_file && !report.path.is_empty() {
+                report.reason += "; later files of its folder wait until you resend or dismiss the job";
+            }
+
+            if report.outcome.is_failure() && self.is_pending(first) {
+                given_up.push((report.outcome, report.reason.clone()));
+            }
+            steps.push(QueueStep::Finish { jobs, report: report.into() });
         }
 
-        let outcome = report.outcome;
-        let error = report.reason.clone();
-        let is_given_up = outcome.is_failure() && self.is_pending(first);
-        if self.step(QueueStep::Finish { jobs, report: report.into() }).await && is_given_up {
+        if self.steps(steps).await {
             let automation = self.id.0.as_str();
-            tracing::warn!(sender = "automation", automation, outcome = outcome.word(), error, "a job is given up");
+            for (outcome, error) in given_up {
+                tracing::warn!(sender = "automation", automation, outcome = outcome.word(), error, "a job is given up");
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_auth::{Secret, Verdict};
 use flotilla_model::command::PortalStep;
-use flotilla_model::{Link, LinkId, LinkSpec, State, User};
+use flotilla_model::{Link, LinkId, LinkSpec, SecretDigest, State, User};
 
 use super::{Holder, PortalRefusal, digest_of, unavailable};
 use crate::connection::Connection;
@@ -58,6 +58,15 @@ impl Core {
         secret: &str,
     ) -> Result<Guest, PortalRefusal> {
         let digest = digest_of(secret.as_bytes());
+        let found = self.admit_guest(connection, digest).await;
+        found.inspect_err(|refusal| self.record_unadmitted(connection, &digest, refusal)).map_err(for_guest)
+    }
+
+    async fn admit_guest(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        digest: SecretDigest,
+    ) -> Result<Guest, PortalRefusal> {
         let find = |state: &State| {
             let link = state.link(LinkId::of(&digest)).filter(|link| link.spec.digest == digest)?;
             let owner = state.user(&link.owner).filter(|_| state.link_obstacle(link, wall_time()).is_none())?;
@@ -70,12 +79,12 @@ impl Core {
 
         connection.link.get_or_init(|| Arc::clone(&known.link));
         let max_age = self.recheck_policy(&known.owner).passes.unwrap_or_default();
-        self.confirm_pass(connection, &known.owner, None, max_age).await.map_err(for_guest)?;
+        self.confirm_pass(connection, &known.owner, None, max_age).await?;
 
         // The directory's answer may have changed the owner, or ended the link.
         let guest = self.find_fresh(find).await?;
         let login = self.pass_login(connection, &guest.owner);
-        login.check(&guest.owner).map_err(|why| for_guest(login.refuse(why)))?;
+        login.check(&guest.owner).map_err(|why| login.refuse(why))?;
         Ok(guest)
     }
 
@@ -97,7 +106,9 @@ impl Core {
         connection.link.get_or_init(|| Arc::clone(link));
         let mut proof = Proof::new(owner);
         proof.steps.push(METHOD);
-        self.open_by_pass(connection, owner, None, &proof).await.map_err(for_guest)
+
+        let opened = self.open_by_pass(connection, owner, None, &proof).await;
+        opened.inspect_err(|refusal| self.record_unadmitted(connection, &link.spec.digest, refusal)).map_err(for_guest)
     }
 
     /// Logs a step that spends or returns something of a guest's link. Fails with `Unknown` if the link does not allow

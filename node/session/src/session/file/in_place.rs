@@ -196,11 +196,7 @@ impl OpenFile for InPlaceFile {
 
     async fn sync(&self) -> Result<(), FileError> {
         let work = self.mount.begin().await?;
-        self.state.note(self.stored.file.sync(&work.guard).await.map_err(|error| self.mount.failure(error)))?;
-        if self.transfer.has_changed() {
-            self.stored.note_sync().await;
-        }
-        Ok(())
+        self.state.note(self.stored.file.sync(&work.guard).await.map_err(|error| self.mount.failure(error)))
     }
 
     async fn close(&self) -> Result<(), FileError> {
@@ -234,8 +230,10 @@ impl OpenFile for InPlaceFile {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             let reason = self.state.check().err().unwrap_or_else(|| self.transfer.interruption(&self.mount, ""));
-            let counts_as_close = self.state.check().is_ok() && self.stored.is_as_synced().await;
-            let _ = self.end(if counts_as_close { Ok(()) } else { Err(reason) }).await;
+            if self.stored.has_changed() {
+                self.transfer.note_partial_file();
+            }
+            let _ = self.end(Err(reason)).await;
         }
     }
 }

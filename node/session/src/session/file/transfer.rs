@@ -33,7 +33,7 @@ pub(crate) struct Transfer {
     /// Whether the handle edits an existing file. Such a file is not removed if the `upload` hook refuses it, because
     /// the client cannot send the old content again.
     is_edit: AtomicBool,
-    /// Whether a failure leaves a draft's bytes in a stored file.
+    /// Whether a failure leaves the upload's bytes in a stored file.
     leaves_partial_file: AtomicBool,
     via: RequestSource,
     started: Instant,
@@ -319,8 +319,14 @@ impl Transfer {
     ) -> Result<(), FileError> {
         let logged = FileEvent { status, ..self.event(mount, FileVerb::Upload, path, &self.written) };
         let mut event = logged.clone();
-        let remark = if self.leaves_partial_file.load(Ordering::Relaxed) { "a partial file stands: " } else { "" };
+        let leaves_partial_file = self.leaves_partial_file.load(Ordering::Relaxed);
+        let remark = if leaves_partial_file { "a partial file stands: " } else { "" };
         let mut details = Vec::from_iter(failure.map(|failure| Detail::reason(format!("{remark}{failure}"))));
+
+        let knows_parts = mount.session.state().feature_level() >= flotilla_model::level::ORDERED_JOBS;
+        if failure.is_some() && leaves_partial_file && self.has_changed() && knows_parts {
+            details.push(Detail::Partial);
+        }
         if failure.is_none()
             && let Some(found) = self.stored_stat(file).await
         {
@@ -329,7 +335,6 @@ impl Transfer {
 
             let is_new = !self.is_edit() && self.sent_bytes().is_none_or(|opened| opened.size == 0);
             let version = mount.version_of(&found, is_new);
-            let knows_parts = mount.session.state().feature_level() >= flotilla_model::level::ORDERED_JOBS;
             let is_partial = version.is_some() && knows_parts && !is_new && logged.size < found.size;
             details.extend(version);
             details.extend(is_partial.then_some(Detail::Partial));

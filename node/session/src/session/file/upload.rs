@@ -105,6 +105,8 @@ pub(crate) struct Upload {
     review: OnceLock<review::Review>,
     /// Whether the upload has content that neither the stored file had, nor an `upload` event has reported.
     pub(super) has_new_content: AtomicBool,
+    /// Whether a WRITE has come through one of the handles.
+    pub(super) is_written_by_handle: AtomicBool,
     /// The number of open handles, initially one.
     handles: AtomicUsize,
     /// The file of [`Phase::Stored`], for readers that take no lock.
@@ -145,6 +147,7 @@ impl Upload {
             state: UploadState::default(),
             review: OnceLock::new(),
             has_new_content: AtomicBool::new(true),
+            is_written_by_handle: AtomicBool::new(false),
             handles: AtomicUsize::new(1),
             stored: OnceLock::new(),
             hooks_file: OnceLock::new(),

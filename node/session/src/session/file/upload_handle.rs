@@ -107,7 +107,8 @@ impl UploadHandle {
         let mut path = crate::VPath::from_storage(self.upload.target().1);
         if let Some(stored) = self.upload.stored.get().filter(|_| self.flags.write) {
             path = stored.path();
-            stored.is_unreported.store(false, Ordering::Release);
+            let is_left_to_writer = self.is_bystander() && self.upload.has_new_content.load(Ordering::Acquire);
+            stored.is_unreported.store(is_left_to_writer, Ordering::Release);
         }
 
         let file = self.upload.file();
@@ -165,9 +166,15 @@ impl UploadHandle {
     fn is_upload(&self, is_ok: bool) -> bool {
         match (self.flags.write, is_ok) {
             (false, _) => false,
-            (true, true) => self.upload.take_new_content(),
+            (true, true) => !self.is_bystander() && self.upload.take_new_content(),
             (true, false) => self.transfer.has_changed() || !self.transfer.has_read(),
         }
+    }
+
+    /// Returns whether only other handles have written. This one's CLOSE then does not say that the file is complete,
+    /// as when `touch` over sshfs meets a running upload.
+    fn is_bystander(&self) -> bool {
+        !self.transfer.has_changed() && self.upload.is_written_by_handle.load(Ordering::Acquire)
     }
 }
 
@@ -205,6 +212,7 @@ impl OpenFile for UploadHandle {
         self.demand(self.flags.write, "writing")?;
         let len = data.len();
         self.transfer.note_change();
+        self.upload.is_written_by_handle.store(true, Ordering::Release);
         if self.upload.state.check().is_ok() {
             let charged =
                 self.upload.state.note(self.mount.session.charge_transfer(crate::Direction::Upload, len).await);
@@ -303,18 +311,12 @@ impl OpenFile for UploadHandle {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             let failure = self.upload.state.check().err().filter(|_| self.flags.write);
-            if self.flags.write
-                && failure.is_none()
-                && let Some(stored) = self.upload.stored.get()
-                && stored.is_as_synced().await
-            {
-                let _ = self.end(Ok(())).await;
-                return;
-            }
-
             let reason = failure.unwrap_or_else(|| self.transfer.interruption(&self.mount, self.unclosed_remark()));
             if self.flags.write {
                 self.upload.abandon(&self.mount).await;
+            }
+            if self.upload.is_stored() && self.transfer.has_changed() {
+                self.transfer.note_partial_file();
             }
             let _ = self.end(Err(reason)).await;
         }

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use flotilla_model::command::{AutomationCommand, AutomationStep};
+use flotilla_model::command::{AutomationCommand, AutomationStep, FileReport};
 use flotilla_model::event::Detail;
-use flotilla_model::{Command, JobState, Queue, User};
+use flotilla_model::level::LOGGED_PLACEHOLDERS;
+use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, JobState, Queue, Trigger, User};
 use flotilla_vfs::{FileKind, FileStat, InodeName};
 
 use super::{Mount, file_search};
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::session::announcements;
+use crate::session::{RequestSource, announcements};
 
 impl Mount {
     fn has_automations(&self) -> bool {
@@ -45,6 +46,28 @@ impl Mount {
             return Some(FileStat { kind: FileKind::Other, ..file });
         }
         Some(file)
+    }
+
+    /// Logs that an upload begins at `path`, if `stored` is empty and a deadline expects it (protocol rule 23.6). The
+    /// upload's own event comes only at its end, which may be after the verdict.
+    pub(crate) async fn report_placeholder(&self, path: &VPath, stored: &FileStat) -> Result<(), FileError> {
+        let state = self.session.state();
+        if stored.size > 0 || state.feature_level() < LOGGED_PLACEHOLDERS {
+            return Ok(());
+        }
+        let Some(version) = self.version_of(stored, false) else { return Ok(()) };
+
+        let event = self.event(FileVerb::Upload, RequestSource::current(), Some(path));
+        let matching = state.automations_of(&event, &[]);
+        let Some(deadline) = matching.iter().find(|row| matches!(row.spec.trigger, Trigger::Missing(_))) else {
+            return Ok(());
+        };
+
+        // The event stands for an unfinished file, so it has no success.
+        let event = FileEvent { status: FileStatus::Failed, ..event };
+        let reason = Detail::reason("the file is empty, and the upload of its content has begun");
+        let details = vec![Detail::FoundFor(Some(deadline.name.clone())), version, reason];
+        self.session.log_found_files(vec![FileReport { event, details, owes_action: false }]).await
     }
 
     /// Lets the waiting jobs of a file follow it, after a store has rewritten it for new attributes.

@@ -35,6 +35,12 @@ impl Session {
         outcome
     }
 
+    /// Reports an upload that was refused before its file was opened, and that the client will not try.
+    pub async fn report_refused_upload(&self, path: &[u8], error: &FileError) {
+        let (mount, path) = self.locate_refused(path).await;
+        mount.report_refusal(FileVerb::Upload, path, error).await;
+    }
+
     async fn report_failure(&self, verb: FileVerb, path: &[u8], target: Option<&[u8]>, error: &FileError) {
         if self.check().is_err() {
             return;

@@ -22,6 +22,8 @@ use crate::{FileError, VPath};
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_REMEMBERED_UPLOADS: usize = 64;
+/// Spring Integration uploads under a name with this ending. Unlike a temporary name, such a name can arrive.
+const SPRING_ENDING: &str = ".writing";
 
 impl Mount {
     /// Keeps the file at `path` if a job needs it. Fails if it cannot be kept, for example without room in the quota.
@@ -116,13 +118,12 @@ impl Mount {
         if is_at_risk() { self.keep_for_jobs(work, path, loss).await } else { Ok(()) }
     }
 
-    /// Like [`Self::keep_for_jobs`], if the removal makes way for one of the session's last uploads. WinSCP and lftp
-    /// remove the old file before they rename the new one.
+    /// Like [`Self::keep_for_jobs`], if the removal makes way for one of the session's last uploads. WinSCP, lftp and
+    /// Spring Integration remove the old file before they rename the new one.
     pub(super) async fn keep_before_removal(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let name = String::from_utf8_lossy(path.name()).to_lowercase();
-        let is_successor = |last: &&VPath| {
-            *last != path && last.parent() == path.parent() && final_name(&String::from_utf8_lossy(last.name())) == name
-        };
+        let is_successor =
+            |last: &&VPath| *last != path && last.parent() == path.parent() && next_name(last).as_ref() == Some(&name);
 
         let Some(successor) = self.last_uploaded.lock().iter().rev().find(is_successor).cloned() else { return Ok(()) };
         if self.pending_files(path).is_empty() {
@@ -138,7 +139,7 @@ impl Mount {
 
     /// Remembers an upload that may replace another file by a rename.
     pub(crate) fn note_uploaded(&self, path: &VPath) {
-        if !is_temporary(&String::from_utf8_lossy(path.name()).to_lowercase()) {
+        if next_name(path).is_none() {
             return;
         }
 
@@ -217,4 +218,13 @@ impl Mount {
         upload.remove_handle(self).await;
         copied
     }
+}
+
+/// Returns, in lower case, the name that an upload's client is about to give it, if its present name shows that.
+fn next_name(upload: &VPath) -> Option<String> {
+    let name = String::from_utf8_lossy(upload.name()).to_lowercase();
+    if is_temporary(&name) {
+        return Some(final_name(&name));
+    }
+    name.strip_suffix(SPRING_ENDING).map(str::to_owned)
 }

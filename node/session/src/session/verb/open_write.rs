@@ -58,6 +58,9 @@ pub(super) async fn run(
     let kind = kind.or(found.stored.as_ref().map(|_| ExistingKind::File));
     let rights = authorize(mount, work, &path, flags.read && (kind.is_some() || action == Action::Continue), kind)?;
     mount.forget_size(&found);
+    if let Some(stored) = &found.stored {
+        mount.report_placeholder(&path, stored).await?;
+    }
 
     let opened = match action {
         Action::Create => return exclusive(mount, &change, &rights, path, flags, attributes).await,

@@ -147,6 +147,7 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
     let mut file = new_row(scope, &id, arrival, version);
     let mut queues = automation.spec.first_queues();
     let mut done = Delivered::default();
+    let mut publication = None;
 
     if event.verb == FileVerb::Rename {
         match renamed_file(scope.state, &id, event, version) {
@@ -154,6 +155,7 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
                 let is_open = |queue: &Queue, state| scope.state.has_job(&id, *queue, state, renamed.job);
                 queues.retain(|queue| is_open(queue, Pending) || is_open(queue, GivenUp));
                 done = Delivered { rewritten_as: None, ..scope.state.delivered(&id, renamed.job) };
+                publication = scope.state.publication(&id, renamed.job).cloned();
                 file.rank = rank_after(&renamed, number);
                 file.begun_job = if renamed.has_begun { Some(renamed.job) } else { renamed.begun_job };
                 pending_files::supersede(scope, &renamed);
@@ -175,8 +177,8 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
     }
 
     queue_file(scope, automation, &queues, file);
-    if done != Delivered::default() {
-        let mark = AutomationMark { id, subject: number.to_string(), value: MarkValue::Delivered(done) };
+    if done != Delivered::default() || publication.is_some() {
+        let mark = AutomationMark { id, subject: number.to_string(), value: MarkValue::of_progress(done, publication) };
         scope.beside_budget(|scope| scope.put(mark));
     }
 }
@@ -205,9 +207,10 @@ fn own_file(state: &State, id: &AutomationId, event: &FileEvent, path: &[u8]) ->
     state.pending_file_at(id, FilePlace::in_event(event, path)).filter(|file| file.username == event.username).cloned()
 }
 
-/// Returns whether the file's job has stored it at the move's target.
+/// Returns whether the file's job may have stored it at the move's target.
 fn is_moved(state: &State, file: &PendingFile) -> bool {
-    state.delivered(&file.id, file.job).moved.is_some()
+    let is_published = state.publication(&file.id, file.job).is_some_and(|publication| publication.is_move);
+    is_published || state.delivered(&file.id, file.job).moved.is_some()
 }
 
 fn new_row(scope: &Scope<'_>, id: &AutomationId, arrival: Arrival<'_>, version: FileVersion) -> PendingFile {

@@ -7,9 +7,6 @@ use crate::apply::Scope;
 use crate::command::FileStep;
 use crate::*;
 
-/// The number of an automation's newest jobs among which an heir is looked for.
-const MAX_HEIR_DISTANCE: usize = 10_000;
-
 pub(super) fn put(scope: &mut Scope<'_>, file: PendingFile) {
     scope.beside_budget(|scope| scope.put(file));
 }
@@ -25,6 +22,13 @@ pub(super) fn release(scope: &mut Scope<'_>, id: &AutomationId, jobs: &[u64]) {
         if !is_pending && !scope.state.has_job(id, Queue::Files, GivenUp, job) {
             remove(scope, id, job);
         }
+    }
+}
+
+/// Records that an attempt at the job may have an effect.
+pub(super) fn begin(scope: &mut Scope<'_>, id: &AutomationId, job: u64) {
+    if let Some(file) = scope.state.pending_file(id, job) {
+        put(scope, PendingFile { has_begun: true, ..PendingFile::clone(file) });
     }
 }
 
@@ -96,17 +100,6 @@ pub(super) fn supersede(scope: &mut Scope<'_>, file: &PendingFile) {
         super::add(scope, &file.id, Queue::Files, Pending, &[file.job]);
         put(scope, PendingFile { is_delivered: true, loss: Loss::Name, ..file.clone() });
     }
-}
-
-/// Returns the job that gets the progress of an attempt at `job`. A rename may have superseded that one meanwhile.
-pub(super) fn heir_of(state: &State, id: &AutomationId, job: u64) -> Option<u64> {
-    let is_superseded = state.pending_file(id, job).is_some_and(|file| file.is_delivered);
-    if !is_superseded && state.has_job(id, Queue::Files, Pending, job) {
-        return Some(job);
-    }
-
-    let mut newest = state.jobs(id, Queue::Files, Pending).rev().take(MAX_HEIR_DISTANCE);
-    newest.find(|later| state.pending_file(id, *later).is_some_and(|file| file.begun_job == Some(job)))
 }
 
 /// Returns whether the job must remove the kept version after its delivery, because no other job needs that.

@@ -3,8 +3,11 @@
 use super::{cut_sessions, edit, require, revoked};
 use crate::apply::{Scope, cut, open_session, validate};
 use crate::command::LinkEvent;
-use crate::event::EventKind;
-use crate::{CommandOutput, CutReason, Link, LinkId, LinkKind, LinkSpec, PortalRight, Refusal, Reply, User};
+use crate::event::{Detail, EventKind};
+use crate::level::LINK_HISTORY;
+use crate::{
+    CommandOutput, CutReason, DroppedFiles, Link, LinkId, LinkKind, LinkSpec, PortalRight, Refusal, Reply, User,
+};
 
 const MAX_PATH_BYTES: usize = 1_024;
 
@@ -47,9 +50,15 @@ pub(super) fn create(scope: &mut Scope<'_>, user: &User, spec: &LinkSpec) -> Rep
         remove(scope, user, oldest.ok_or_else(full)?);
     }
     let LinkSpec { kind, path, expires, max_uses, .. } = link.spec.clone();
+    let mut details = Vec::new();
+    if !link.spec.options.label.is_empty() && scope.state.feature_level() >= LINK_HISTORY {
+        details.push(Detail::Label(link.spec.options.label.clone()));
+    }
+
     scope.put(link);
     edit(scope, &user.username, |row| row.links.push(id));
-    announce(scope, user, id, LinkEvent::Created { kind: kind.word().into(), path, expires, max_uses });
+    let event = LinkEvent::Created { kind: kind.word().into(), path, expires, max_uses };
+    scope.event_with(EventKind::Link { username: user.username.clone(), id, event }, user.role.as_ref(), details);
     Ok(CommandOutput::Revision(scope.index))
 }
 
@@ -57,6 +66,11 @@ pub(super) fn revoke(scope: &mut Scope<'_>, user: &User, id: LinkId) -> Reply {
     owned(scope, user, id)?;
     announce(scope, user, id, LinkEvent::Revoked);
     Ok(remove(scope, user, id))
+}
+
+pub(super) fn record_refusal(scope: &mut Scope<'_>, user: &User, id: LinkId, reason: &str) -> CommandOutput {
+    announce(scope, user, id, LinkEvent::Refused { reason: validate::shortened(reason, 512) });
+    CommandOutput::Nothing
 }
 
 pub(super) fn end(scope: &mut Scope<'_>, user: &User, id: LinkId) -> Reply {
@@ -68,8 +82,13 @@ pub(super) fn end(scope: &mut Scope<'_>, user: &User, id: LinkId) -> Reply {
     Ok(revoked(cut_sessions(scope, user, |row| row.link() == Some(id)), scope))
 }
 
-fn remove(scope: &mut Scope<'_>, user: &User, id: LinkId) -> CommandOutput {
+pub(super) fn remove_rows(scope: &mut Scope<'_>, id: LinkId) {
     scope.remove::<Link>(&id);
+    scope.remove::<DroppedFiles>(&id);
+}
+
+fn remove(scope: &mut Scope<'_>, user: &User, id: LinkId) -> CommandOutput {
+    remove_rows(scope, id);
     edit(scope, &user.username, |row| row.links.retain(|other| *other != id));
     revoked(cut_sessions(scope, user, |row| row.link() == Some(id)), scope)
 }

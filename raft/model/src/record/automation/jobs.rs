@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Automation, AutomationSpec};
+use super::{Automation, AutomationSpec, Publication};
 use crate::{Epoch, LogIndex, Name, NodeId, State, Username};
 
 /// Names an automation, and tells it from an earlier one of the same name.
@@ -114,6 +114,8 @@ pub enum MarkValue {
     /// The trigger has fired. For an expiry, the value is its date.
     Fired(u64),
     Refused(RefusedAddress),
+    /// The steps that are done, and the file of the next one.
+    Publishing(Delivered, Box<Publication>),
 }
 
 /// An address that did not get its last mail.
@@ -285,7 +287,7 @@ impl State {
     /// Returns the steps of a file's job that are done.
     pub fn delivered(&self, id: &AutomationId, job: u64) -> Delivered {
         match self.automation_mark(id, &job.to_string()) {
-            Some(MarkValue::Delivered(done)) => done.clone(),
+            Some(MarkValue::Delivered(done) | MarkValue::Publishing(done, _)) => done.clone(),
             _ => Delivered::default(),
         }
     }

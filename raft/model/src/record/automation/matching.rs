@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Automation, AutomationSpec, Selector, Trigger, final_name, is_temporary};
+use super::{Automation, AutomationSpec, CalendarDate, Selector, Trigger, final_name, is_temporary, with_dates};
 use crate::event::Detail;
 use crate::level::ORDERED_JOBS;
 use crate::{
@@ -67,8 +67,19 @@ impl AutomationSpec {
         (size < self.min_size).then_some("min_size: the file is smaller, or its size is unknown")
     }
 
-    /// Returns why a file at this path of the user's view does not match, at a feature level.
+    /// Returns why a file at this path of the user's view does not match, at a feature level. A deadline's names may
+    /// have any date.
     pub fn path_mismatch(&self, path: &[u8], level: u32) -> Option<&'static str> {
+        self.path_mismatch_on(path, level, &|_| None)
+    }
+
+    /// Like [`Self::path_mismatch`], for one due date. `date_before` is that of [`with_dates`].
+    pub fn path_mismatch_on(
+        &self,
+        path: &[u8],
+        level: u32,
+        date_before: &dyn Fn(u8) -> Option<CalendarDate>,
+    ) -> Option<&'static str> {
         let Some(below) = self.below(path) else { return Some("path: the file is in another folder") };
         let below = String::from_utf8_lossy(below).to_lowercase();
         let (folders, name) = below.rsplit_once('/').unwrap_or(("", &below));
@@ -85,13 +96,20 @@ impl AutomationSpec {
             let pattern = pattern.to_lowercase();
             rights::fits(&pattern, name.as_bytes()) || meant != name && rights::fits(&pattern, meant.as_bytes())
         };
+        let is_deadline = matches!(self.trigger, Trigger::Missing(_));
+        let fits_dated = |pattern: &str| is_deadline && with_dates(pattern, date_before).is_some_and(|it| fits(&it));
+
         let mut wanted = self.names.iter().filter(|pattern| !pattern.starts_with('!')).peekable();
-        if wanted.peek().is_some() && !wanted.any(|pattern| fits(pattern)) {
+        if wanted.peek().is_some() && !wanted.any(|pattern| fits(pattern) || fits_dated(pattern)) {
             return Some("names: the name fits none");
         }
 
         let mut excluded = self.names.iter().filter_map(|pattern| pattern.strip_prefix('!'));
-        excluded.any(fits).then_some("names: the name is excluded")
+        // An exclusion with a date holds only for one due date.
+        if excluded.any(|pattern| fits(pattern) || date_before(0).is_some() && fits_dated(pattern)) {
+            return Some("names: the name is excluded");
+        }
+        None
     }
 
     /// Returns whether a rename brings no new file, because the file has arrived under its old name.

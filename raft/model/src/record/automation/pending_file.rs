@@ -14,6 +14,8 @@ use crate::{FileEvent, LogTime, Root, SessionId, State, Username};
 
 /// The most rows in the cluster. They take about 50 MB.
 pub const MAX_PENDING_FILES: usize = 100_000;
+/// The number of an automation's newest jobs among which an heir is looked for.
+const MAX_HEIR_DISTANCE: usize = 10_000;
 /// The bytes at the end of a name that its key covers. A side name retains at least these.
 const KEYED_NAME_BYTES: usize = 200;
 
@@ -162,6 +164,17 @@ impl State {
     pub fn is_side_mark_in_use(&self, mark: u64) -> bool {
         let entries = self.indices.side_marks.range((mark, 0, AutomationId::lowest())..);
         entries.take_while(|(other, ..)| *other == mark).any(|(.., id)| self.automation(id).is_some())
+    }
+
+    /// Returns the job that gets the progress of an attempt at `job`. A rename may have superseded that one meanwhile.
+    pub fn heir_of(&self, id: &AutomationId, job: u64) -> Option<u64> {
+        let is_superseded = self.pending_file(id, job).is_some_and(|file| file.is_delivered);
+        if !is_superseded && self.has_job(id, Queue::Files, JobState::Pending, job) {
+            return Some(job);
+        }
+
+        let mut newest = self.jobs(id, Queue::Files, JobState::Pending).rev().take(MAX_HEIR_DISTANCE);
+        newest.find(|later| self.pending_file(id, *later).is_some_and(|file| file.begun_job == Some(job)))
     }
 
     /// Returns a job's place in the order of its folder.

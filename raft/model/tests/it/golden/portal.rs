@@ -6,7 +6,9 @@ use flotilla_model::*;
 use super::full_history::hex;
 use super::{entry, hold_against_golden};
 use crate::downloads::Reader;
-use crate::portal::{demo, drop_link, hash, ticket, with_guided_portal, with_portal};
+use crate::portal::{
+    demo, download, drop_id, drop_link, hash, ticket, with_drop_link, with_folder_link, with_guided_portal, with_portal,
+};
 
 #[test]
 fn the_records_of_the_portal_stay_the_same() {
@@ -69,4 +71,42 @@ fn the_records_of_the_guided_portal_stay_the_same() {
     assert_eq!(State::from_snapshot(reader.world.state.to_snapshot()).unwrap(), reader.world.state);
     now += &format!("{}\n", hex(&reader.world.state.hash()[..8]));
     hold_against_golden("guided_portal.txt", &now, "the stored bytes or the behaviour of the portal have changed");
+}
+
+#[test]
+fn the_records_of_dropped_files_stay_the_same() {
+    let (mut world, link) = with_drop_link(2);
+    let transfer = [2; 16];
+    let mut now = String::new();
+
+    for step in [
+        PortalStep::BeginTransfer { link, transfer },
+        PortalStep::EndDrop { link, transfer, file: drop_id(3) },
+        PortalStep::SettleDrop { link, file: drop_id(3), is_stored: true },
+    ] {
+        let command = step.of(&demo(&world));
+        world.run(command.clone()).unwrap();
+
+        let entry = entry(command);
+        assert_eq!(Entry::decode(&entry.encode()).unwrap(), entry);
+        assert_eq!(State::from_snapshot(world.state.to_snapshot()).unwrap(), world.state);
+        now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry.encode()));
+    }
+    hold_against_golden("dropped_files.txt", &now, "the stored bytes or the behaviour of the portal have changed");
+}
+
+#[test]
+fn the_records_of_a_guests_archive_stay_the_same() {
+    let (mut world, link) = with_folder_link(level::GUEST_ARCHIVES, 2);
+    let files = vec![download(0, 1), download(0, 2)];
+    let mut now = String::new();
+
+    for step in [PortalStep::BeginArchive { link, files: files.clone() }, PortalStep::LeaveArchive { link, files }] {
+        let command = step.of(&demo(&world));
+        world.run(command.clone()).unwrap();
+
+        let transfers = world.state.link(link).unwrap().transfers().concat();
+        now += &format!("{} {}\n", hex(&transfers), hex(&entry(command).encode()));
+    }
+    hold_against_golden("guest_archives.txt", &now, "the stored bytes or the behaviour of archives have changed");
 }

@@ -47,22 +47,23 @@ impl Delivery<'_> {
         if self.is_own_upload(source).await {
             return Ok(());
         }
-        Err(Stop::failed("the user has not sent all of the file and may not download it, so it may be another's"))
+        Err(Stop::failed("the file may be another's: the user may not download it, and has not sent it in one upload"))
     }
 
-    /// Returns whether the file leaves a home that no other partner fills, for a folder that the user cannot reach.
+    /// Returns whether the file leaves a home or mount that no other partner fills, for a folder out of the user's reach.
     fn exposes_nothing(&self, source: &Source, target: &Target) -> Result<bool, FileError> {
         let state = self.run.state();
         let user = self.session.user_record()?;
         let shows_target = |place: &Place| place.shows_files() && holds(place, &target.mount, &target.names[0]);
         let is_in_reach = state.places_of(&user).iter().any(shows_target);
 
-        let is_alone = state.users_near(&user.home).filter(|other| other.username != user.username).all(|other| {
+        let origin = source.mount.location();
+        let is_alone = state.users_near(origin).filter(|other| other.username != user.username).all(|other| {
             let places = state.places_of(other);
             let is_back_office = other.role.is_none() && places.iter().any(shows_target);
-            is_back_office || !places.iter().any(|place| place.has_own_files && place.overlaps(&user.home))
+            is_back_office || !places.iter().any(|place| place.has_own_files && place.overlaps(origin))
         });
-        Ok(source.mount.is_home() && is_alone && !target.is_in_view() && !is_in_reach)
+        Ok(is_alone && !target.is_in_view() && !is_in_reach)
     }
 
     /// Returns whether the history shows that the user has uploaded all of the file, perhaps under another name.

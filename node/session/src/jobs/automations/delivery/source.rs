@@ -2,11 +2,10 @@
 
 use flotilla_model::{FileVersion, Loss, Outcome, WallTime, file_of, version_in};
 use flotilla_vfs::{InodeName, VfsError, Writers};
-use sha2::{Digest, Sha256};
 
 use super::{Delivery, Stop, look_up};
 use crate::events::file_trail::has_changed_since;
-use crate::session::mount::{Change, Claim, Mount, side_path};
+use crate::session::mount::{Change, Claim, Mount, claim_mark, side_path};
 use crate::storages::breaks::is_older;
 use crate::{FileError, FileKind, FileStat, VPath};
 
@@ -52,8 +51,7 @@ impl Source {
         let has_moved = mount.location() != event.locate(file_of(event)).0;
         version.is_new &= !has_moved;
 
-        let digest = Sha256::digest(format!("{} {} {}", job.run.id.0, job.run.id.1, job.event.number));
-        let mark = u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes"));
+        let mark = claim_mark(&job.run.id, job.event.number);
         let kept_path = job.file.as_ref().map(|file| side_path(&path, file.side_mark()));
         let kept_as = job.file.as_ref().and_then(|file| file.kept_as);
         let kept_inode = kept_as.map(|(inode, birth_ns)| InodeName { inode, birth_ns });
@@ -180,6 +178,39 @@ impl Source {
         } else {
             Ok(Claim::resume(&self.mount, change, &self.path, &found.file, self.mark))
         }
+    }
+
+    /// Takes the file to its side name, and leaves it there.
+    pub async fn set_aside(&self, found: &Found) -> Result<Found, Stop> {
+        let taken = async {
+            let work = self.mount.begin().await?;
+            let change = self.mount.begin_change(&work).await?;
+            Ok::<_, FileError>(self.claim(&change, found).await?.path)
+        };
+        let at = match taken.await {
+            Ok(at) => at,
+            Err(failure) => return Err(self.explain(failure).await),
+        };
+
+        let file = look_up(&self.mount, &at).await?.ok_or(FileError::NotFound)?;
+        Ok(Found { at, name: found.name.clone(), file })
+    }
+
+    /// Gives a file that was set aside its name again, if that is still free.
+    pub async fn put_back(&self, found: &Found) {
+        if found.at != found.name
+            && let Ok(work) = self.mount.begin().await
+            && let Ok(change) = self.mount.begin_change(&work).await
+        {
+            Claim::resume(&self.mount, &change, &self.path, &found.file, self.mark).put_back().await;
+        }
+    }
+
+    /// Returns the inode of the file's folder.
+    pub async fn folder(&self) -> Result<InodeName, FileError> {
+        let work = self.mount.begin().await?;
+        let found = self.mount.root.folder_name(self.path.parent().as_bytes(), &work.guard).await;
+        found.map_err(|error| self.mount.failure(error))
     }
 
     /// Names the side name in a final failure, if the file could not get its own name back.

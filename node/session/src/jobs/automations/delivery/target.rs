@@ -1,22 +1,17 @@
-//! Puts a file at its destination. Nothing there is overwritten.
+//! The folder and the names that a file may get at its destination. Nothing there is overwritten.
 
 use std::sync::Arc;
 
-use flotilla_model::{Destination, FileEvent, FileVerb, Outcome, file_of};
-use flotilla_vfs::{File, VfsError, Writers};
+use flotilla_model::{Destination, FileEvent, FileVerb, HiddenFile, Publication, file_of};
+use flotilla_vfs::{File, HiddenCopy, InodeName, VfsError};
 
 use super::names::numbered;
 use super::source::{Found, Source};
-use super::{Delivery, NO_LINKS, Stop, look_up, no_links};
+use super::{Delivery, Leg, Stop, logged, look_up, no_links};
 use crate::jobs::automations::deadline::moment;
-use crate::rules::patterns::path_below;
-use crate::rules::rights::RightsGuard;
 use crate::session::mount::Mount;
 use crate::session::verb::NEW_FOLDER_MODE;
-use crate::session::verb::stage::stage_copy;
-use crate::{FileError, FileKind, FileStat, OpenFlags, RequestSource, VPath};
-
-const COMPARED_BYTES: usize = 1 << 20;
+use crate::{FileError, FileStat, RequestSource, VPath};
 
 pub(super) struct Target {
     pub mount: Mount,
@@ -76,36 +71,41 @@ impl Target {
         }
     }
 
-    /// Returns the name for the file, and whether an earlier attempt has stored it there already.
-    async fn choose_name(
-        &self,
-        job: &Delivery<'_>,
-        source: &Source,
-        found: &Found,
-        compares: bool,
-    ) -> Result<(VPath, bool), Stop> {
-        let mut free = None;
-        for name in &self.names {
-            match look_up(&self.mount, name).await? {
-                None => free = free.or(Some(name)),
-                Some(there)
-                    if there.inode == found.file.inode
-                        || self.mount.location_of(name) == source.mount.location_of(&source.path)
-                            && found.at == source.path =>
-                {
-                    return Err(Stop::failed("the target is the file itself"));
-                }
-                Some(there) if compares && job.is_retry && self.is_copy(name, &there, source, found).await? => {
-                    return Ok((name.clone(), true));
-                }
-                Some(_) => {}
-            }
-        }
-        let taken = || Stop::failed(format!("{} is taken", flotilla_archive::text::path(&self.shown(&self.names[1]))));
-        free.map(|name| (name.clone(), false)).ok_or_else(taken)
+    pub fn publication(&self, leg: Leg, name: &VPath, inode: InodeName, hidden: Option<HiddenFile>) -> Publication {
+        let path = name.as_bytes().to_vec();
+        Publication { is_move: leg == Leg::Move, path, shown: self.shown(name), inode: logged(inode), hidden }
     }
 
-    fn remember_number(&self, job: &Delivery<'_>, name: &VPath) {
+    /// Returns the first name that is neither taken nor `reserved`. Fails if one of the names is that of the source.
+    pub async fn free_name(
+        &self,
+        source: Option<(&Source, &Found)>,
+        reserved: &[Vec<u8>],
+    ) -> Result<Option<VPath>, Stop> {
+        let mut free = None;
+        for name in &self.names {
+            let Some(there) = look_up(&self.mount, name).await? else {
+                if free.is_none() && !reserved.contains(&self.shown(name)) {
+                    free = Some(name.clone());
+                }
+                continue;
+            };
+
+            let Some((source, found)) = source else { continue };
+            let has_same_place = self.mount.location_of(name) == source.mount.location_of(&source.path);
+            if there.inode == found.file.inode || has_same_place && found.at == source.path {
+                return Err(Stop::failed("the target is the file itself"));
+            }
+        }
+        Ok(free)
+    }
+
+    /// Returns the failure of a file for which no name is free.
+    pub fn taken(&self) -> Stop {
+        Stop::failed(format!("{} is taken", flotilla_archive::text::path(&self.shown(&self.names[1]))))
+    }
+
+    pub fn remember_number(&self, job: &Delivery<'_>, name: &VPath) {
         if *name == self.names[1] {
             job.numbered.remember(&self.folder_key, &self.own_name, job.event.number);
         } else if name.name() == self.own_name {
@@ -113,33 +113,12 @@ impl Target {
         }
     }
 
-    async fn is_copy(&self, name: &VPath, there: &FileStat, source: &Source, found: &Found) -> Result<bool, FileError> {
-        if (there.kind, there.size) != (FileKind::File, found.file.size) {
-            return Ok(false);
-        }
-        let (one, other) = (open(&self.mount, name, there).await?, open(&source.mount, &found.at, &found.file).await?);
-        let work = self.mount.begin().await?;
-        for offset in (0..there.size).step_by(COMPARED_BYTES) {
-            let read = tokio::try_join!(
-                one.read(offset, COMPARED_BYTES, &work.guard),
-                other.read(offset, COMPARED_BYTES, &work.guard)
-            );
-            let (ours, theirs) = read.map_err(|error| self.mount.failure(error))?;
-            if ours != theirs || (ours.len() as u64) < (there.size - offset).min(COMPARED_BYTES as u64) {
-                return Ok(false);
-            }
-        }
-        // The earlier attempt may have ended before its syncs.
-        one.sync(&work.guard).await.map_err(|error| self.mount.failure(error))?;
-        self.sync_name(name).await.map(|()| true)
-    }
-
-    async fn sync_name(&self, name: &VPath) -> Result<(), FileError> {
+    pub async fn sync_name(&self, name: &VPath) -> Result<(), FileError> {
         let guard = no_links(&self.mount, &self.mount.begin().await?, &[name]);
         self.mount.root.sync_name(name.as_bytes(), &guard).await.map_err(|error| self.mount.failure(error))
     }
 
-    async fn make_folders(&self, job: &Delivery<'_>) -> Result<(), Stop> {
+    pub async fn make_folders(&self, job: &Delivery<'_>) -> Result<(), Stop> {
         let (mount, mut missing, mut folder) = (&self.mount, Vec::new(), self.names[0].parent());
         while !folder.is_root() && look_up(mount, &folder).await?.is_none() {
             let parent = folder.parent();
@@ -162,86 +141,32 @@ impl Target {
         Ok(())
     }
 
-    /// Stores a copy, and returns its name with the attributes that the source had.
-    pub async fn copy_of(&self, job: &Delivery<'_>, source: &Source) -> Result<(VPath, FileStat), Stop> {
-        let mut found = source.find().await?;
-        found.file =
-            source.mount.await_writers(&source.mount.begin().await?, (&found.at, &found.file), Writers::All).await?;
-        let (name, is_stored) = self.choose_name(job, source, &found, true).await?;
-        if !is_stored {
-            let flags = OpenFlags { write: true, create: true, exclusive: true, ..OpenFlags::default() };
-            self.mount.call_pre_hook(FileVerb::Upload, &name, &[], flags).await?;
-            self.make_folders(job).await?;
-            self.copy(&name, source, &found).await?;
-        }
-        self.remember_number(job, &name);
-        Ok((name, found.file))
+    /// Looks for a hidden copy. An earlier runner may have died in its rename, so the fence comes first.
+    pub async fn hidden_copy(&self, name: &str) -> Result<HiddenCopy, FileError> {
+        let work = self.mount.begin().await?;
+        let change = self.mount.begin_change(&work).await?;
+        change.account.fence_now(&work.guard).await.map_err(|error| self.mount.failure(error))?;
+        change.root().hidden_copy(name, &work.guard).await.map_err(|error| self.mount.failure(error))
     }
 
-    async fn copy(&self, name: &VPath, source: &Source, Found { at, file, .. }: &Found) -> Result<(), FileError> {
-        let (mount, opened) = (&self.mount, open(&source.mount, at, file).await?);
-        let work = &mount.begin().await?;
-        let (change, rights) = (mount.begin_change(work).await?, RightsGuard::new(&work.guard, mount.user()?, &[]));
-        let upload = stage_copy(mount, &change, &rights, name, file, false).await?;
-        let copied = async {
-            if path_below(name.as_bytes(), &upload.target().1, mount.folds_case()) != Some(&[]) {
-                return Err(VfsError::Invalid(NO_LINKS).into());
-            }
-            upload.copy_with_times(mount, work, &*opened, file).await?;
-            let now = opened.stat(&work.guard).await.map_err(|error| source.mount.failure(error))?;
-            if (now.size, now.mtime) != (source.version.size, file.mtime) {
-                return Err(VfsError::BeingWritten.into());
-            }
-            upload.close(mount, work).await
-        };
-        let copied = upload.end_on_error(mount, copied.await).await;
-        upload.remove_handle(mount).await;
-        copied
+    /// Removes a hidden copy that is not logged, and frees its quota. If that fails, a later scan removes it.
+    pub async fn discard(&self, name: &str) {
+        let Ok(work) = self.mount.begin().await else { return };
+        let Ok(change) = self.mount.begin_change(&work).await else { return };
+
+        let measuring = change.account.begin_capture();
+        let removed = change.root().remove_hidden_copy(name, self.mount.session.epoch(), &work.guard).await;
+        let _ = self.mount.credit_taken(Arc::clone(&change.account), measuring, removed.map(Some)).await;
     }
 
     /// Records a copy in the user's view as an upload. One outside it appears only in the job's outcome.
-    pub async fn report_copy(&self, name: &VPath, file: &FileStat) -> Result<(), FileError> {
-        let event =
-            FileEvent { size: file.size, ..self.mount.event(FileVerb::Upload, RequestSource::Automation, Some(name)) };
+    pub async fn report_copy(&self, name: &VPath, size: u64) -> Result<(), FileError> {
+        let event = FileEvent { size, ..self.mount.event(FileVerb::Upload, RequestSource::Automation, Some(name)) };
         if self.is_in_view() { self.mount.session.report(event, Vec::new()).await } else { Ok(()) }
-    }
-
-    /// Moves a file within its mount on a file system, and returns its old and its new name.
-    pub async fn rename_from(&self, job: &Delivery<'_>, source: &Source) -> Result<(VPath, VPath), Stop> {
-        let (mount, found) = (&self.mount, source.find().await);
-        if job.is_retry && matches!(found, Err(Stop::Final(Outcome::Gone | Outcome::Replaced, _))) {
-            for name in &self.names {
-                if look_up(mount, name).await?.is_some_and(|there| source.has_inode(there.inode)) {
-                    self.sync_name(name).await?;
-                    return Ok((source.path.clone(), name.clone()));
-                }
-            }
-        }
-        let found = found?;
-        let (name, _) = self.choose_name(job, source, &found, false).await?;
-        self.make_folders(job).await?;
-        let renamed = async {
-            let work = mount.begin().await?;
-            let change = mount.begin_change(&work).await?;
-            let claim = source.claim(&change, &found).await?;
-            if let Err(failure) = claim.rename_to(&name, no_links(mount, &work, &[&source.path, &name])).await {
-                claim.put_back().await;
-                return Err(failure);
-            }
-            mount.end_notes_at(&work, &name).await?;
-            mount.before_answer(&work).await
-        };
-        match renamed.await {
-            Ok(()) => {
-                self.remember_number(job, &name);
-                Ok((found.name, name))
-            }
-            Err(failure) => Err(source.explain(failure).await),
-        }
     }
 }
 
-async fn open(mount: &Mount, path: &VPath, seen: &FileStat) -> Result<Arc<dyn File>, FileError> {
+pub(super) async fn open(mount: &Mount, path: &VPath, seen: &FileStat) -> Result<Arc<dyn File>, FileError> {
     let work = mount.begin().await?;
     let file = mount
         .root

@@ -18,11 +18,6 @@ impl StoredFile {
         *self.synced.lock() = Some(now);
     }
 
-    /// Returns whether the file was synced, and has the same content as then.
-    pub async fn is_as_synced(&self) -> bool {
-        self.synced.lock().is_some() && !self.has_changed_since_sync().await
-    }
-
     /// Returns `false` if the file was never synced.
     pub async fn has_changed_since_sync(&self) -> bool {
         let Some(then) = *self.synced.lock() else { return false };
