@@ -25,10 +25,16 @@ class Calendar(TimedCluster):
     def go_to(self, day, hours):
         self.shift_clock(MIDNIGHT + day * DAY + hours * HOUR - time.time())
 
+    def await_record_of_jump(self):
+        """Waits for a renewal that began after the last jump. Two jumps between renewals would count as one."""
+        renewals = self.metric("flotilla_raft_renewal_seconds_count")
+        soon(lambda: self.metric("flotilla_raft_renewal_seconds_count") >= renewals + 2)
+
     def set_back_to(self, day, hours):
         def setbacks():
             return len(self.get("events?kind=clock_set_back")["events"])
 
+        self.await_record_of_jump()
         before = setbacks()
         self.go_to(day, hours)
         soon(lambda: setbacks() > before)
@@ -190,7 +196,7 @@ def test_only_a_new_file_meets_a_deadline_and_a_clock_that_was_ahead_stops_nothi
     assert (supplier.home / "in/list.csv").exists()
 
     node.set_back_to(0, 4)
-    soon(lambda: node.metric("flotilla_automation_deadlines_missed") == 0)
+    soon(lambda: "missing" not in supplier.expected())
     premature = len(supplier.verdicts())
 
     def await_verdicts(count):
@@ -226,7 +232,7 @@ def test_verdicts_stand_after_a_clock_that_was_behind(node):
     node.go_to(1, 4)
     punctual.sends("1.csv")
     node.set_back_to(1 - random.choice([1, 2, 400]), 4)
-    soon(lambda: node.metric("flotilla_automation_deadlines_missed") == 0)
+    soon(lambda: "missing" not in silent.expected() + unlucky.expected())
     unlucky.sends("1.csv")
 
     node.go_to(1, 4.5)

@@ -68,8 +68,14 @@ class Office:
             "published": [(self.folder, IN_MOVED_TO)],
             "taken from its name": [(self.user.home / "in", IN_MOVED_FROM)],
         }
+        self.release_until(watched[step])
+        for pid in pids:
+            os.kill(pid, number)
+
+    def release_until(self, watched):
+        """Lets the waiting jobs run, and returns at the first event in one of the folders."""
         events = LIBC.inotify_init()
-        for folder, mask in watched[step]:
+        for folder, mask in watched:
             LIBC.inotify_add_watch(events, os.fsencode(folder), mask)
 
         def release():
@@ -78,10 +84,10 @@ class Office:
                 self.orders.cli("update", "--after", "0s")
 
         threading.Thread(target=release, daemon=True).start()
-        assert select.select([events], [], [], 60)[0], f"no file was {step}"
-        for pid in pids:
-            os.kill(pid, number)
-        os.close(events)
+        assert select.select([events], [], [], 60)[0], "no file has come to the step"
+
+        # Closing takes milliseconds, in which the job would go on.
+        threading.Thread(target=os.close, args=[events]).start()
 
     def assert_got_once(self, names):
         expected = [("copied" if self.kind == "copy" else "moved", f"/in/{name}") for name in names]
@@ -143,6 +149,22 @@ def test_each_order_comes_once_after_a_frozen_runner_has_woken(tmp_path, store, 
 
         cluster.await_ready()
         office.assert_got_once(["first", *NAMES])
+
+
+def test_files_that_are_being_moved_follow_their_renamed_folder(cluster):
+    office = Office(cluster, cluster.files, "rename")
+    office.orders.cli("update", "--after", "1h")
+    client = office.user.client()
+    client.mkdir("in/b")
+    for name in NAMES:
+        client.write(f"in/b/{name}", b"order")
+
+    office.release_until([(office.user.home / "in/b", IN_MOVED_FROM)])
+    client.rename("in/b", "in/c")
+
+    soon(lambda: office.orders.status()["owed"] == 0 and len(office.orders.calls()) > len(NAMES), 90)
+    found = sorted((path.split("/")[0], path.split("/")[-1]) for path in office.user.files())
+    assert found == [("done", name) for name in [*NAMES, "first"]]
 
 
 def test_a_full_target_does_not_merge_two_equal_orders(user):

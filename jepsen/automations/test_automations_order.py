@@ -1,5 +1,6 @@
 """A job waits for the earlier jobs below its folder, and an operator can dismiss the one that holds them up."""
 
+import itertools
 import json
 import subprocess
 import time
@@ -90,6 +91,15 @@ def test_a_marker_follows_the_data_below_its_folder(user, way, step):
     assert await_delivered(orders, 10) == [f"/in/b/{name}" for name in names] + ["/in/b.done"]
 
 
+def test_a_marker_follows_data_whose_folder_is_renamed_after_it(user):
+    orders = Automation(user, "--path /in --move-to /done --call erp --after 1h")
+    send(user, "in/b/1.csv", "in/b/2.csv", "in/b.done")
+    user.client().rename("in/b", "in/c")
+
+    orders.cli("update", "--after", "0s")
+    assert await_delivered(orders, 3) == ["/in/c/1.csv", "/in/c/2.csv", "/in/b.done"]
+
+
 def test_run_puts_a_file_without_an_event_before_the_marker_that_waits_above_it(user):
     orders = Automation(user, "--path /in --move-to /done --call erp --after 1h")
     (user.home / "in/b").mkdir(parents=True)
@@ -99,6 +109,25 @@ def test_run_puts_a_file_without_an_event_before_the_marker_that_waits_above_it(
     orders.cli("run")
     orders.cli("update", "--after", "0s")
     assert await_delivered(orders, 2) == ["/in/b/1.csv", "/in/b.done"]
+
+
+@pytest.mark.parametrize("folders", [["in/b", "in/c"], ["work", "ready", "in/c"]])
+def test_half_a_file_does_not_arrive_with_its_renamed_folder(user_with, folders):
+    user = user_with(filters={"upload_mode": "direct"})
+    orders = Automation(user, "--path /in --move-to /done --call erp --after 0s")
+    for folder in ["in", folders[0]]:
+        (user.home / folder).mkdir(parents=True)
+
+    file = user.client().open(f"{folders[0]}/half", "w", 0)
+    file.write(b"half")
+    user.await_logout()
+
+    for old, new in itertools.pairwise(folders):
+        user.client().rename(old, new)
+    found = orders.cli("run")
+    send(user, "in/later")
+
+    assert (found["count"], found["unfinished"], await_delivered(orders, 1)) == (0, 1, ["/in/later"])
 
 
 def test_a_failed_job_holds_the_folders_above_it_and_no_others(user, user_with):

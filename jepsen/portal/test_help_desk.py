@@ -102,6 +102,20 @@ def test_a_browsers_refused_upload_is_reported_once_and_a_scripts_question_is_no
     assert len(re.findall(rb"open_refused.*/big\.csv", b"".join(log.read_bytes() for log in logs(user.cluster)))) == 1
 
 
+def test_a_file_whose_folder_is_refused_is_reported(desk, user_with):
+    user = user_with(permissions={"/": ["list", "upload"]})
+    (user.home / "in").mkdir()
+    browser = user.browser()
+    link = browser.share("/in", "drop")
+
+    assert [plan(browser, "/files/in/a.pdf", 1), plan(browser, "/files/scans/b.pdf", 1)] == [204, 403]
+    assert plan(Browser(user.cluster), link + "/scans/c.pdf", 1) == 400
+
+    (failure,) = soon(lambda: [event for event in desk.failures(user) if event["kind"] != "link_refused"] or False)
+    assert (failure["object_name"], "create_dirs" in failure["details"]["reason"]) == ("/scans/b.pdf", True)
+    soon(lambda: "takes only files" in str(desk.of_link(link)))
+
+
 def logs(cluster):
     return cluster.folder.rglob("*.log")
 
@@ -127,6 +141,11 @@ def test_a_guests_file_is_found_by_the_guests_name(desk, user):
     assert (event["kind"], event["object_name"]) == ("upload", f"/in/{stored.name}")
     assert f"uploaded /in/{stored.name}" in desk.reads("search?q=invoice-77.pdf")
     assert [event["kind"] for event in desk.of_link(link)] == ["upload", "link_created"]
+
+    # The page sends a correction under this name.
+    ok(Client(user.cluster).put(link + "/invoice-77 (2).pdf", data=b"y"))
+    soon(lambda: len(desk.named("invoice-77.pdf")) == 2)
+    assert "/in/invoice-77 (2)" in desk.reads("search?q=invoice-77.pdf")
 
 
 REASONS = {

@@ -83,7 +83,7 @@ client.change_user_password(json_body=PwdChange(password, "a new long password")
 assert httpx.get(url + "/user/dirs", headers=bearer).status_code == 401
 """
     environment, url = {"SSL_CERT_FILE": str(user.cluster.certificate)}, user.cluster.url() + "/api/v2"
-    run(TOOLS / "sftpgo-client/bin/python", "-c", script, url, user.name, PASSWORD, env=environment)
+    run(TOOLS / "sftpgo-client/bin/python", "-I", "-c", script, url, user.name, PASSWORD, env=environment)
     user.browser(password="a new long password")
 
 

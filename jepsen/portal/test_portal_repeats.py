@@ -54,6 +54,15 @@ def test_a_repeat_through_another_node_stores_nothing_and_spends_nothing(user):
     assert (collect(user), uses(user)) == ([b"two"], 2)
 
 
+def test_a_return_to_an_earlier_content_arrives(user):
+    link = user.browser().share("/", "drop")
+    guest = Client(user.cluster)
+
+    for data in [b"one", b"two", b"one"]:
+        ok(guest.put(link + "/a", data=data, headers=digest(data)))
+        assert collect(user) == [data]
+
+
 def test_a_digest_finds_a_repeat_on_a_spent_link_but_hides_no_other_content(user):
     link = user.browser().share("/", "drop", subfolders="yes", max_uses="1")
     guest = Client(user.cluster)

@@ -157,6 +157,23 @@ test("a guest's repeated files use up nothing, and another photo of the same nam
   assert.deepEqual(collect(folder), []);
 });
 
+test("a guest can send a repeated file again on purpose", async (t) => {
+  const [page, guest] = [await newTab(t), await newTab(t)];
+  const folder = await enter(page, "forgetful");
+  await askForFiles(page, guest);
+
+  for (const stored of [["a.pdf"], []]) {
+    await guest.reload();
+    await guest.setInputFiles("#chosen", [file("a.pdf")]);
+    await see(guest, "1 of 1 stored");
+    assert.deepEqual(collect(folder), stored);
+  }
+
+  await button(guest, "Send again").click();
+  await see(guest, "stored at");
+  assert.deepEqual(collect(folder), ["a (2).pdf"]);
+});
+
 test("the server accepts the page's SHA-256, also if the browser has no hash of its own", async (t) => {
   const page = await newTab(t);
   // A page without HTTPS lacks the browser's own hash.
@@ -238,9 +255,13 @@ test("one button repeats the uploads that an ended login has stopped", async (t)
   await other.waitForURL(/login/);
   await logIn(other, other.url(), "sleeper");
   await other.close();
+
+  // This page still has the token of the first login.
+  await page.setInputFiles("#chosen", [file("c")]);
+  await see(page, "0 of 3 stored");
   await button(page, "Try all again").click();
-  await see(page, "2 of 2 stored");
-  assert.deepEqual(collect(folder), ["a", "b"]);
+  await see(page, "3 of 3 stored");
+  assert.deepEqual(collect(folder), ["a", "b", "c"]);
 });
 
 test("the history has an upload that was refused before its first byte", async (t) => {

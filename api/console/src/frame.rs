@@ -136,7 +136,7 @@ fn top_bar(cx: &Context, is_live: bool) -> Markup {
         header.top {
             form.find role="search" aria-label="Everything" action=(ui::url("/search", &[])) {
                 (Icon::Find)
-                input #search name="q" aria-label="Search" placeholder="Find a user, group, file, address or key"
+                input #search name="q" aria-label="Search" placeholder="Find a user, group, file, link, address or key"
                     value=[(cx.path == "/search").then(|| cx.query("q"))] autocomplete="off";
                 kbd.scripted { "/" }
             }

@@ -155,7 +155,7 @@ impl EventFilter {
         if !self.names_files() && self.places.is_empty() {
             return true;
         }
-        if self.places.is_empty() && place::further_paths(event).into_iter().any(|path| self.matches_names(path)) {
+        if self.places.is_empty() && place::further_paths(event).iter().any(|path| self.matches_names(path)) {
             return true;
         }
         if !self.names_files() && place::of_delivery(event).any(|place| self.places.contains(&place)) {

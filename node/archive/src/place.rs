@@ -37,13 +37,16 @@ pub(crate) fn of_job(event: &Event) -> Option<&[u8]> {
 
 /// Returns the further paths by which a search finds an event: a guest's own path for its file, and the paths of a
 /// delivery. Events from before feature level 15 have none, so their stored index stays right.
-pub(crate) fn further_paths(event: &Event) -> Vec<&[u8]> {
-    let mut paths = Vec::<&[u8]>::new();
+pub(crate) fn further_paths(event: &Event) -> Vec<Vec<u8>> {
+    let mut paths = Vec::new();
     for detail in &event.details {
         match (detail, &event.fact) {
-            (Detail::SentAs(path), _) => paths.push(path),
+            (Detail::SentAs(path), _) => {
+                paths.push(path.clone());
+                paths.extend(without_number(path));
+            }
             (Detail::DeliveredFrom(..), EventKind::Automation { report, .. }) => {
-                paths.extend([&report.path[..], &report.copied_to, &report.moved_to]);
+                paths.extend([&report.path, &report.copied_to, &report.moved_to].map(Vec::clone));
             }
             _ => {}
         }
@@ -51,6 +54,15 @@ pub(crate) fn further_paths(event: &Event) -> Vec<&[u8]> {
 
     paths.retain(|path| !path.is_empty());
     paths
+}
+
+/// Turns `a (2).pdf` into `a.pdf`. The portal's page numbers a guest's corrected file like that.
+fn without_number(path: &[u8]) -> Option<Vec<u8>> {
+    let (before, rest) = str::from_utf8(path).ok()?.rsplit_once(" (")?;
+    let (number, after) = rest.split_once(')')?;
+
+    let is_numbered = number.parse::<u32>().is_ok() && !after.contains('/');
+    if is_numbered { Some([before, after].concat().into_bytes()) } else { None }
 }
 
 /// Returns the place from which a delivery has taken its file. A delivery is the outcome of a copy or a move.

@@ -50,7 +50,7 @@ pub(crate) fn of_event(event: &Event) -> Vec<Term> {
         }
     }
     terms.extend(place::of_job(event).into_iter().flat_map(of_names));
-    terms.extend(place::further_paths(event).into_iter().flat_map(of_names));
+    terms.extend(place::further_paths(event).iter().flat_map(|path| of_names(path)));
     terms.extend(place::of_delivery(event).map(|place| Field::Place.term(place)));
     terms.sort_unstable();
     terms.dedup();

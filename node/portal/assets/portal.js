@@ -110,6 +110,7 @@ async function enqueue(item) {
   madeFolders.clear();
   summary.textContent = `${all(".stored-file", queue).length} of ${all("ul > li", queue).length} stored`;
   if (one(".portal #upload")) await load(location.href, { isRefresh: true });
+  one(".failed", queue)?.scrollIntoView({ block: "nearest" });
 }
 
 /** @param {Item} item @param {string} text */
@@ -117,14 +118,18 @@ function say(item, text) {
   one(".state", item.row).textContent = text;
 }
 
-/** Ends an item. A button with the label `retry` begins it again. @param {Item} item @param {string} text */
+/** @param {Item} item @param {string} text */
 function fail(item, text, retry = "") {
   item.row.className = "failed";
   say(item, text);
+  offer(item, retry);
+}
 
+/** Shows a button that begins an item again, unless the label is empty. @param {Item} item @param {string} retry */
+function offer(item, retry) {
   const onclick = () => {
     if (retry === "Replace") item.ifTaken = "replace";
-    if (retry === "Keep both") numberName(item);
+    if (retry === "Keep both" || retry === "Send again") numberName(item);
     item.cancel = new AbortController();
     enqueue(item);
   };
@@ -246,7 +251,7 @@ async function upload(item) {
     // The person may have agreed while the request ran.
     if (answer.status === 412 && item.ifTaken === "replace" && wish !== "replace") continue;
     if (answer.status === 412) return meetConflict(item, verdict);
-    if (answer.status === 401) return meetLogout(item, verdict);
+    if (answer.status === 401 || why.includes("from another login")) return meetLogout(item, verdict);
     if (why === CHANGED) return fail(item, `${verdict}: ${why}.`);
     if (!isPassing || Date.now() - progress.at > PATIENCE_MS) return fail(item, `${verdict}: ${why}.`, "Try again");
     say(item, `Trying again: ${why}.`);
@@ -351,6 +356,7 @@ async function succeed(item, isRepeat) {
   if (!file) {
     item.row.className = "stored-file";
     say(item, "The folder is made.");
+    one(".sum", item.row).hidden = true;
     return;
   }
 
@@ -370,7 +376,7 @@ async function succeed(item, isRepeat) {
   item.row.className = "stored-file";
   say(item, `${size(file.size)} stored ${time}`);
   one(".sum span", item.row).textContent = item.sha256;
-  one(".sum", item.row).hidden = false;
+  if (isRepeat) offer(item, "Send again");
 }
 
 // Reading a file

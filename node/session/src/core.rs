@@ -26,6 +26,7 @@ use crate::connection::gate::EndReason;
 use crate::core::callbacks::CoreCallbacks;
 use crate::core::monitor::{HealthSource, Monitor};
 use crate::core::registry::Registry;
+use crate::events::recent_refusals::RecentRefusals;
 use crate::ledger::Ledger;
 use crate::ledger::captures::Captures;
 use crate::ledger::open_inodes::OpenInodes;
@@ -39,7 +40,7 @@ pub struct Core {
     pub(crate) services: Arc<Services>,
     pub(crate) verifier: Verifier,
     pub(crate) decoys: Decoys,
-    pub(crate) link_refusals: crate::login::portal::RecentRefusals,
+    pub(crate) link_refusals: RecentRefusals,
     pub(crate) directories: std::sync::OnceLock<Vec<crate::credentials::directory::MonitoredDirectory>>,
     pub(crate) registry: Arc<Registry>,
     monitor: Arc<Monitor>,
@@ -94,7 +95,7 @@ impl Core {
         Arc::new(Core {
             verifier: Verifier::new(services.config.verifier.clone()),
             decoys: Decoys::default(),
-            link_refusals: Default::default(),
+            link_refusals: RecentRefusals::default(),
             directories: Default::default(),
             services,
             registry,

@@ -5,3 +5,4 @@ pub(crate) mod file_trail;
 pub(crate) mod folder_trail;
 pub(crate) mod journal;
 pub mod notices;
+pub(crate) mod recent_refusals;

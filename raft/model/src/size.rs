@@ -4,7 +4,9 @@ const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
 
 /// Formats a size, such as `10 GiB`. One that is no whole number of its unit gets one decimal.
 pub fn display(bytes: u64) -> String {
-    let power = (bytes.checked_ilog2().unwrap_or(0) / 10).min(UNITS.len() as u32);
+    // A size that would be rounded to 1024.0 gets the next unit.
+    let rounded = bytes.saturating_add(bytes / 20_480);
+    let power = (rounded.checked_ilog2().unwrap_or(0) / 10).min(UNITS.len() as u32);
     if power == 0 {
         return format!("{bytes} B");
     }

@@ -10,7 +10,7 @@ use http::StatusCode;
 
 use super::repeats::FOLDER;
 use super::{Use, Visit, for_guest};
-use crate::failure::{Failure, Outcome, require};
+use crate::failure::{Failure, Outcome};
 use crate::transfer::form;
 use crate::transfer::upload::Upload;
 use crate::{folders, pages};
@@ -20,7 +20,10 @@ impl Visit<'_> {
     pub(super) async fn serve_drop(&self, sent: &VPath, is_folder: bool) -> Outcome {
         let call = self.call;
         let is_flat = !is_folder && sent.parent().is_root();
-        require(is_flat || self.guest.link.spec.options.has_subfolders, "this link takes files, but no folders")?;
+        if !is_flat && !self.guest.link.spec.options.has_subfolders {
+            self.record_refusal("the guest has sent a folder, but the link takes only files");
+            return Err(Failure::invalid("this link takes files, but no folders"));
+        }
 
         let mut upload = match call.method() {
             "PUT" if is_folder => return self.take_folder(sent).await,
@@ -93,6 +96,7 @@ impl Visit<'_> {
 
         match self.submit(PortalStep::SpendFolder(self.guest.link.id())).await {
             Err(failure) if failure.status == StatusCode::BAD_REQUEST => {
+                self.record_refusal("the link takes no more folders");
                 Err(Failure::forbidden("this link takes no more folders"))
             }
             spent => spent,

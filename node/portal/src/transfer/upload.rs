@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use flotilla_model::SecretDigest;
+use flotilla_model::{Permission, SecretDigest};
 use flotilla_session::login::portal::digest_of;
 use flotilla_session::{Continuation, FileError, Files, OpenFile, OpenFlags, Session, SetStat, VPath, WholeUpload};
 use flotilla_vfs::VfsError;
@@ -151,7 +151,16 @@ impl Upload {
     /// Answers whether the upload can begin, and where.
     pub async fn plan(&self, call: &Call, session: &Session) -> Outcome {
         let path = self.path.absolute();
-        let plan = session.plan_upload(&path, self.total.unwrap_or(0), self.identity()).await;
+        let mut plan = session.plan_upload(&path, self.total.unwrap_or(0), self.identity()).await;
+
+        // The page makes a missing folder next. Its refusal is recorded here, where the file's name is known.
+        let folder = self.path.parent().absolute();
+        if plan.is_ok()
+            && call.is_from_browser()
+            && matches!(session.is_folder(&folder).await, Err(FileError::NotFound))
+        {
+            plan = session.check_use(&folder, Permission::CreateDirs).await.and(plan);
+        }
 
         // The page sends no PUT after a refusal. It only waits if its own earlier request still holds the file.
         if let Err(error) = &plan

@@ -192,6 +192,15 @@ impl FolderTrail {
         }
     }
 
+    pub fn has_failures(&self) -> bool {
+        self.paths.keys().any(|path| self.has_failure_at(path))
+    }
+
+    /// Returns whether an upload to the path has failed since its last arrival.
+    pub fn has_failure_at(&self, path: &[u8]) -> bool {
+        self.paths.get(path).is_some_and(|known| known.has_partial_file || known.has_failed_since)
+    }
+
     /// Returns whether the file is what a failed upload has written in place.
     pub fn is_unfinished(&self, path: &[u8], file: &FileStat) -> bool {
         let Some(known) = self.paths.get(path) else { return false };

@@ -22,7 +22,6 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 pub use self::guests::Guest;
-pub(crate) use self::link_refusals::RecentRefusals;
 pub use self::receipts::Receipts;
 use super::admit::{self, Admission};
 use super::authenticate::{Decision, MAX_ROUNDS, record};

@@ -30,6 +30,7 @@ mod replaced_root;
 mod route;
 mod series;
 mod shown;
+mod taken_files;
 mod uploads;
 mod writers;
 

@@ -290,7 +290,7 @@ impl std::fmt::Display for Shortage {
         write!(f, "quota exceeded: there is no room for {need} more. The limit is {limit}")?;
         write!(f, ", with {} stored", shown(part(used)))?;
         if part(self.in_use) > 0 {
-            write!(f, ", {} in use by uploads", shown(part(self.in_use)))?;
+            write!(f, ", {} reserved by this and other uploads", shown(part(self.in_use)))?;
         }
         if part(self.dead) > 0 {
             write!(f, ", {} held for a node that stopped until it is settled or scanned", shown(part(self.dead)))?;

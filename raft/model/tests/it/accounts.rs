@@ -111,8 +111,7 @@ fn a_refusal_needs_an_answer_of_every_holder_begun_after_the_ask() {
     let row = desk.row();
     let WaiterState::Refused(shortage) = &row.waiters.values().next().unwrap().state else { panic!("{row:?}") };
     assert_eq!((shortage.in_use, shortage.used, shortage.dead), (bytes(100), Amount::ZERO, Amount::ZERO));
-    let text =
-        "quota exceeded: there is no room for 1 B more. The limit is 100 B, with 0 B stored, 100 B in use by uploads";
+    let text = "quota exceeded: there is no room for 1 B more. The limit is 100 B, with 0 B stored, 100 B reserved by this and other uploads";
     assert_eq!(shortage.to_string(), text);
 }
 

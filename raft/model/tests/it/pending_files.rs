@@ -252,6 +252,19 @@ fn a_logged_copy_outlives_its_runner_a_rename_and_a_failure_but_no_dismissal() {
 }
 
 #[test]
+fn the_dismissal_of_a_job_names_the_file_that_it_may_have_delivered() {
+    let (mut world, _, id, events, _) = with_logged_copy();
+
+    world.run(command(&id, AutomationStep::Dismiss(vec![events[0]]))).unwrap();
+
+    let dismissal = world.state.last_event_number();
+    let recorded = world.state.events_in(dismissal..=dismissal).next().unwrap();
+    let event::EventKind::Automation { report, .. } = &recorded.fact else { panic!("{recorded:?}") };
+    assert_eq!(report.moved_to, b"/done/a");
+    assert!(report.reason.contains("may or may not"), "{}", report.reason);
+}
+
+#[test]
 fn an_unlogged_copy_is_needed_only_while_its_runner_can_log_it() {
     let (mut world, session, id, events, _) = with_logged_copy();
     let is_needed = |world: &World, job, epoch| world.state.needs_hidden_copy(&hidden_copy_name(&id, job, epoch, 8));

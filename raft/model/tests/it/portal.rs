@@ -367,11 +367,13 @@ pub fn drop_id(number: u64) -> DropId {
 }
 
 proptest! {
-    /// The model: a node publishes a file only after its `EndDrop`. It then reports the result, or dies.
+    /// The model: a node publishes a file only after its `EndDrop`. It then reports the result, or dies. All files have
+    /// one path, so a stored one lets the others come again.
     #[test]
     fn a_visit_publishes_each_file_once(steps in prop::collection::vec((0..3_u8, 0..3_u64, 0..3_u8), 1..40)) {
         let (mut world, link) = with_drop_link(100);
         let mut may_stand = std::collections::BTreeMap::new();
+        let mut uses = 0;
 
         for (result, number, tag) in steps {
             let file = drop_id(number);
@@ -387,15 +389,17 @@ proptest! {
                 step(&mut world, PortalStep::ReturnUse { link, transfer: None }).unwrap();
             } else if result == 1 {
                 step(&mut world, PortalStep::SettleDrop { link, file, is_stored: true }).unwrap();
-                may_stand.insert(number, true);
+                may_stand = [(number, true)].into();
+                uses += 1;
             } else {
                 may_stand.insert(number, false);
+                uses += 1;
             }
 
             let listed = world.state.dropped_files(link).iter();
             let listed = listed.map(|file| (u64::from_be_bytes(file.id.content), file.is_stored));
             prop_assert_eq!(&std::collections::BTreeMap::from_iter(listed), &may_stand);
-            prop_assert_eq!(world.state.link(link).unwrap().uses as usize, may_stand.len());
+            prop_assert_eq!(world.state.link(link).unwrap().uses, uses);
         }
     }
 }

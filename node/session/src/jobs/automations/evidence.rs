@@ -203,11 +203,11 @@ impl<'a> Evidence<'a> {
             arrival.has_next_date = coming.first().is_some_and(|due| has_date_of(self.spec, &path, *due));
             arrival.next_due = coming.first().copied().unwrap_or(u64::MAX);
 
-            // Old files that are sent again must not crowd out the one with the right date.
-            let dates = |one: &Arrival| (one.has_last_date, one.has_next_date);
+            // Old files that are sent again, appended to or renamed must not crowd out the new one.
+            let kind = |one: &Arrival| (one.has_last_date, one.has_next_date, one.is_partial, one.source.is_some());
             let minute = arrival.at_ms / MINUTE_MS;
             let same_minute = self.arrivals.iter().rev().take_while(|other| other.at_ms / MINUTE_MS == minute);
-            if same_minute.filter(|other| dates(other) == dates(&arrival)).count() < ARRIVALS_PER_MINUTE {
+            if same_minute.filter(|other| kind(other) == kind(&arrival)).count() < ARRIVALS_PER_MINUTE {
                 self.arrivals.push(arrival);
             }
         }

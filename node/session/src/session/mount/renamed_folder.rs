@@ -29,19 +29,33 @@ impl Mount {
             return Ok(());
         }
 
-        let is_concerned = |automation: &&Arc<Automation>| {
-            let spec = &automation.spec;
-            let folder = [rename.target.as_slice(), b"/"].concat();
-            let overlaps = spec.below(&folder).is_some() || format!("{}/", spec.path).as_bytes().starts_with(&folder);
-            spec.waits_for_arrivals() && spec.selects(&user) && overlaps
-        };
-        let automations = Vec::from_iter(state.automations_near(&user).filter(is_concerned));
+        // The rename stands in any case. A file that stays aside has its job reported as `gone`.
+        let _ = self.put_back_taken_files(rename, to).await;
+
+        let is_waiting = |row: &&Arc<Automation>| row.spec.waits_for_arrivals() && row.spec.selects(&user);
+        let mut automations = Vec::from_iter(state.automations_near(&user).filter(is_waiting));
         let may_announce = announcements::may_concern(&state, rename);
         if automations.is_empty() && !may_announce {
             return Ok(());
         }
 
-        let is_wanted = |path: &VPath| may_announce || arrives(&state, &automations, &self.renamed(rename, path));
+        // The uploads may still wait in the journal.
+        self.session.await_own_events().await?;
+        let history = History { deadline: Some(Instant::now() + HISTORY_TIMEOUT), ..self.session.services.history() };
+        let trail = FolderTrail::read(&history, &self.session.state(), &user, &rename.path).await;
+
+        let folder = [rename.target.as_slice(), b"/"].concat();
+        automations.retain(|row| {
+            row.spec.below(&folder).is_some() || format!("{}/", row.spec.path).as_bytes().starts_with(&folder)
+        });
+        if automations.is_empty() && !may_announce && !trail.has_failures() {
+            return Ok(());
+        }
+
+        let is_wanted = |path: &VPath| {
+            let file = self.renamed(rename, path);
+            may_announce || trail.has_failure_at(&file.path) || arrives(&state, &automations, &file)
+        };
         let searched = find_files(&self.root, to, &|_| self.session.lease_guard(), &is_wanted).await;
         let problem = match &searched {
             Ok(found) if found.is_cut_short => Some(format!("it has over {MAX_FOUND_FILES} files, or is too large")),
@@ -50,26 +64,18 @@ impl Mount {
         };
         let FoundFiles { mut files, .. } = searched.unwrap_or_default();
 
+        // `automation run` and a later rename must know an unfinished file under its new name too.
         let mut reports = Vec::new();
-        if !files.is_empty() {
-            // The uploads may still wait in the journal.
-            self.session.await_own_events().await?;
-            let history =
-                History { deadline: Some(Instant::now() + HISTORY_TIMEOUT), ..self.session.services.history() };
-            let trail = FolderTrail::read(&history, &self.session.state(), &user, &rename.path).await;
-
-            // `automation run` must know an unfinished file under its new name too.
-            let is_unfinished = |(path, file): &mut (_, _)| trail.is_unfinished(&self.renamed(rename, path).path, file);
-            for (path, file) in files.extract_if(.., is_unfinished) {
-                let event = FileEvent { status: FileStatus::Failed, size: file.size, ..self.renamed(rename, &path) };
-                let details = vec![Detail::FoundFor(None), Detail::Version(version_of(&file, false))];
-                reports.push(FileReport { event, details, owes_action: false });
-            }
-
-            files.sort_by_cached_key(|(path, file)| {
-                (trail.arrival_at(&self.renamed(rename, path).path), file.ctime, path.as_bytes().to_vec())
-            });
+        let is_unfinished = |(path, file): &mut (_, _)| trail.is_unfinished(&self.renamed(rename, path).path, file);
+        for (path, file) in files.extract_if(.., is_unfinished) {
+            let event = FileEvent { status: FileStatus::Failed, size: file.size, ..self.renamed(rename, &path) };
+            let details = vec![Detail::FoundFor(None), Detail::Version(version_of(&file, false))];
+            reports.push(FileReport { event, details, owes_action: false });
         }
+
+        files.sort_by_cached_key(|(path, file)| {
+            (trail.arrival_at(&self.renamed(rename, path).path), file.ctime, path.as_bytes().to_vec())
+        });
 
         for (path, file) in files.iter().filter(|(_, file)| !self.open_stored.is_unreported(file.inode)) {
             let event = FileEvent { size: file.size, ..self.renamed(rename, path) };
@@ -94,7 +100,7 @@ impl Mount {
     }
 
     /// Returns the part of a folder's rename that concerns the file which is now at `path`.
-    fn renamed(&self, rename: &FileEvent, path: &VPath) -> FileEvent {
+    pub(super) fn renamed(&self, rename: &FileEvent, path: &VPath) -> FileEvent {
         let target = self.client_path(path).absolute();
         let below = target.get(rename.target.len()..).unwrap_or_default();
         FileEvent { path: [&rename.path, below].concat(), target, ..rename.clone() }

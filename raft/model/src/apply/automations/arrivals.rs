@@ -8,7 +8,7 @@ use crate::JobState::{GivenUp, Pending};
 use crate::apply::{Scope, validate};
 use crate::command::{FileReport, MAX_BATCH};
 use crate::event::{Detail, EventKind};
-use crate::level::ORDERED_JOBS;
+use crate::level::{LOGGED_DELIVERIES, ORDERED_JOBS};
 use crate::*;
 
 /// Queues a job for each automation that the event `number` matches.
@@ -156,7 +156,10 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
                 queues.retain(|queue| is_open(queue, Pending) || is_open(queue, GivenUp));
                 done = Delivered { rewritten_as: None, ..scope.state.delivered(&id, renamed.job) };
                 publication = scope.state.publication(&id, renamed.job).cloned();
-                file.rank = rank_after(&renamed, number);
+
+                // The rename of a folder finishes none of its files, so they keep their places before a marker.
+                let keeps_rank = is_found && scope.state.feature_level() >= LOGGED_DELIVERIES;
+                file.rank = if keeps_rank { renamed.rank } else { rank_after(&renamed, number) };
                 file.begun_job = if renamed.has_begun { Some(renamed.job) } else { renamed.begun_job };
                 pending_files::supersede(scope, &renamed);
             }

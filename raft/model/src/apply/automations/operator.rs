@@ -98,18 +98,16 @@ fn waiting_in(state: &State, id: &AutomationId, job: u64) -> Vec<Queue> {
 /// one.
 fn dismiss_waiting(scope: &mut Scope<'_>, automation: &Automation, queue: Queue, job: u64) {
     let id = &automation.id();
-    let done = scope.state.delivered(id, job);
     let step = if queue == Queue::Files { "copy or move" } else { queue.word() };
-    let report = OutcomeReport {
+    let mut report = OutcomeReport {
         outcome: Outcome::Dismissed,
         username: scope.state.pending_file(id, job).map(|file| file.username.clone()),
         job,
         count: 1,
-        copied_to: done.copy.unwrap_or_default(),
-        moved_to: done.moved.unwrap_or_default(),
         reason: format!("its {step} was waiting"),
         ..OutcomeReport::default()
     };
+    scope.state.add_stored_names(id, job, &mut report);
 
     take(scope, id, queue, Pending, &[job]);
     take(scope, id, queue, Stuck, &[job]);

@@ -25,7 +25,10 @@ pub(super) fn settle(scope: &mut Scope<'_>, user: &User, link: LinkId, id: DropI
 
 fn replace(scope: &mut Scope<'_>, link: LinkId, id: DropId, entry: Option<DroppedFile>) {
     let mut files = scope.state.dropped_files(link).to_vec();
-    files.retain(|file| file.id != id);
+
+    // A guest may go back to an earlier content, so only the last one of a path is a repeat.
+    let is_stored = entry.as_ref().is_some_and(|file| file.is_stored);
+    files.retain(|file| if is_stored { file.id.path != id.path } else { file.id != id });
     files.extend(entry);
 
     if files.len() > DroppedFile::MAX_PER_LINK {

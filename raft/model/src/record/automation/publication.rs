@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AutomationId, AutomationSpec, Delivered, JobState, MarkValue, Queue};
+use super::{AutomationId, AutomationSpec, Delivered, JobState, MarkValue, OutcomeReport, Queue};
 use crate::{Epoch, State};
 
 /// A file that an attempt may have published. Inodes come with their birth times.
@@ -59,6 +59,19 @@ impl State {
         match self.automation_mark(id, &job.to_string()) {
             Some(MarkValue::Publishing(_, publication)) => Some(publication),
             _ => None,
+        }
+    }
+
+    /// Adds to the report of an unfinished job the names at which it has stored its file, or may have.
+    pub fn add_stored_names(&self, id: &AutomationId, job: u64, report: &mut OutcomeReport) {
+        let done = self.delivered(id, job);
+        report.copied_to = done.copy.unwrap_or_default();
+        report.moved_to = done.moved.unwrap_or_default();
+
+        if let Some(publication) = self.publication(id, job) {
+            let name = if publication.is_move { &mut report.moved_to } else { &mut report.copied_to };
+            name.clone_from(&publication.shown);
+            report.reason += "; the file may or may not have reached its target";
         }
     }
 

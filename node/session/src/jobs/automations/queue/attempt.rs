@@ -89,5 +89,9 @@ pub(super) async fn give_up<W: Worker>(run: &Run, job: u64, Delay { cause, reaso
     let is_unfinished = cause == Cause::BeingWritten && run.queue == Queue::Files;
     let outcome = if is_unfinished { Outcome::Replaced } else { W::GIVEN_UP };
     let about = run.event(job).await.map(|event| about(&event)).unwrap_or_default();
-    run.finish(vec![job], OutcomeReport { outcome, reason, ..about }).await;
+    let mut report = OutcomeReport { outcome, reason, ..about };
+    if run.queue == Queue::Files {
+        run.state().add_stored_names(&run.id, job, &mut report);
+    }
+    run.finish(vec![job], report).await;
 }
