@@ -62,20 +62,19 @@ class Office:
             file.unlink()
 
     def signal_at(self, step, pids, number):
-        """Lets the waiting jobs run, and signals the nodes as soon as the first one has reached a step."""
-        watched = {
-            "hidden": [(folder, IN_MOVED_TO) for folder in self.store.folder.glob(".flotilla/*/deliveries")],
-            "published": [(self.folder, IN_MOVED_TO)],
-            "taken from its name": [(self.user.home / "in", IN_MOVED_FROM)],
-        }
-        self.release_until(watched[step])
+        self.release_until(step)
         for pid in pids:
             os.kill(pid, number)
 
-    def release_until(self, watched):
-        """Lets the waiting jobs run, and returns at the first event in one of the folders."""
+    def release_until(self, step):
+        """Lets the waiting jobs run, and returns as soon as the first one has reached a step."""
+        watched = {
+            "hidden": [(folder, IN_MOVED_TO) for folder in self.store.folder.glob(".flotilla/*/deliveries")],
+            "published": [(self.folder, IN_MOVED_TO)],
+            "taken from its name": [(folder, IN_MOVED_FROM) for folder in (self.user.home / "in").glob("**")],
+        }
         events = LIBC.inotify_init()
-        for folder, mask in watched:
+        for folder, mask in watched[step]:
             LIBC.inotify_add_watch(events, os.fsencode(folder), mask)
 
         def release():
@@ -84,7 +83,7 @@ class Office:
                 self.orders.cli("update", "--after", "0s")
 
         threading.Thread(target=release, daemon=True).start()
-        assert select.select([events], [], [], 60)[0], "no file has come to the step"
+        assert select.select([events], [], [], 60)[0], f"no file was {step}"
 
         # Closing takes milliseconds, in which the job would go on.
         threading.Thread(target=os.close, args=[events]).start()
@@ -151,6 +150,18 @@ def test_each_order_comes_once_after_a_frozen_runner_has_woken(tmp_path, store, 
         office.assert_got_once(["first", *NAMES])
 
 
+def test_the_next_delivery_removes_a_hidden_copy_that_no_job_needs(cluster):
+    earlier = set(cluster.files.folder.glob(".flotilla/*/deliveries"))
+    office = Office(cluster, cluster.files, "move")
+    (folder,) = set(cluster.files.folder.glob(".flotilla/*/deliveries")) - earlier
+
+    # The name has an automation, a job, an epoch and a random number.
+    (folder / "1-1-1-1").write_bytes(b"order")
+    office.send(["next"])
+
+    office.assert_got_once(["first", "next"])
+
+
 def test_files_that_are_being_moved_follow_their_renamed_folder(cluster):
     office = Office(cluster, cluster.files, "rename")
     office.orders.cli("update", "--after", "1h")
@@ -159,7 +170,7 @@ def test_files_that_are_being_moved_follow_their_renamed_folder(cluster):
     for name in NAMES:
         client.write(f"in/b/{name}", b"order")
 
-    office.release_until([(office.user.home / "in/b", IN_MOVED_FROM)])
+    office.release_until("taken from its name")
     client.rename("in/b", "in/c")
 
     soon(lambda: office.orders.status()["owed"] == 0 and len(office.orders.calls()) > len(NAMES), 90)

@@ -393,6 +393,10 @@ pub trait Root: Send + Sync + 'static {
     async fn hidden_copy(&self, _name: &str, _guard: &GuardRef) -> VfsResult<HiddenCopy> {
         Err(NO_HIDDEN_COPIES)
     }
+    /// Returns the names of at most 1,000 of the account's hidden copies.
+    async fn hidden_copies(&self, _guard: &GuardRef) -> VfsResult<Vec<String>> {
+        Ok(Vec::new())
+    }
     /// Gives a hidden copy the free name `to`, durably and otherwise like [`Self::rename`].
     async fn publish_hidden_copy(&self, _name: &str, _to: &[u8], _epoch: u64, _guard: &GuardRef) -> VfsResult<()> {
         Err(NO_HIDDEN_COPIES)

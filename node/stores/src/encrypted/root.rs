@@ -197,6 +197,10 @@ impl Root for EncryptedRoot {
         self.inner.hidden_copy(name, guard).await
     }
 
+    async fn hidden_copies(&self, guard: &GuardRef) -> VfsResult<Vec<String>> {
+        self.inner.hidden_copies(guard).await
+    }
+
     async fn publish_hidden_copy(&self, name: &str, to: &[u8], epoch: u64, guard: &GuardRef) -> VfsResult<()> {
         self.inner.publish_hidden_copy(name, to, epoch, guard).await
     }

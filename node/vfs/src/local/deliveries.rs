@@ -19,6 +19,7 @@ use super::system::{guarded, lease_only};
 use crate::{Durability, GuardRef, HiddenCopy, IsNeededFn, Lookup, VfsError, VfsResult};
 
 const DELIVERIES: &str = "deliveries";
+const MAX_LISTED: usize = 1_000;
 
 pub(super) fn folder(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResult<Option<OwnedFd>> {
     let of_account = enter(shared.fs_kind, guard, shared.internal_dir(guard)?, &account.to_string())?;
@@ -54,6 +55,19 @@ impl OpenRoot {
         let deliveries = self.deliveries(guard)?;
         let found = Lookup::of(deliveries.stat(name, false, guard))?;
         Ok(HiddenCopy { folder: deliveries.identity.inode, file: found.stat })
+    }
+
+    pub(super) fn hidden_copies(&self, guard: &GuardRef) -> VfsResult<Vec<String>> {
+        let mut names = Vec::new();
+        let Some(folder) = folder(&self.shared, self.account, guard)? else { return Ok(names) };
+
+        each_name(&self.shared, &folder, guard, |name| {
+            if names.len() < MAX_LISTED {
+                names.push(String::from_utf8_lossy(name).into_owned());
+            }
+            Ok(())
+        })?;
+        Ok(names)
     }
 
     pub(super) fn publish_hidden_copy(&self, name: &[u8], to: &[u8], epoch: u64, guard: &GuardRef) -> VfsResult<()> {

@@ -262,6 +262,12 @@ impl Root for LocalRoot {
         self.io().run_blocking(move || root.get(&guard)?.hidden_copy(&name, &guard)).await
     }
 
+    async fn hidden_copies(&self, guard: &GuardRef) -> VfsResult<Vec<String>> {
+        let root = self.current.clone();
+        let guard = guard.clone();
+        self.io().run_blocking(move || root.get(&guard)?.hidden_copies(&guard)).await
+    }
+
     async fn publish_hidden_copy(&self, name: &str, to: &[u8], epoch: u64, guard: &GuardRef) -> VfsResult<()> {
         let (root, name, guard) = owned_args(self, name.as_bytes(), guard);
         let to = to.to_vec();

@@ -30,6 +30,10 @@ impl Delivery<'_> {
             return Err(Stop::Passing("earlier files wait for their names".into()));
         }
 
+        if hides && reserved.is_empty() {
+            target.discard_leftovers().await;
+        }
+
         let mut found = source.find().await?;
         found.file =
             source.mount.await_writers(&source.mount.begin().await?, (&found.at, &found.file), Writers::All).await?;

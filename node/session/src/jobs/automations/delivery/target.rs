@@ -149,7 +149,23 @@ impl Target {
         change.root().hidden_copy(name, &work.guard).await.map_err(|error| self.mount.failure(error))
     }
 
-    /// Removes a hidden copy that is not logged, and frees its quota. If that fails, a later scan removes it.
+    /// Removes the hidden copies that no job will publish, such as those of a runner that was stopped before its entry.
+    pub async fn discard_leftovers(&self) {
+        let state = self.mount.session.state();
+        if state.removals_are_stopped() {
+            return;
+        }
+
+        let Ok(work) = self.mount.begin().await else { return };
+        let Ok(change) = self.mount.begin_change(&work).await else { return };
+        for name in change.root().hidden_copies(&work.guard).await.unwrap_or_default() {
+            if !state.needs_hidden_copy(&name) {
+                self.discard(&name).await;
+            }
+        }
+    }
+
+    /// Removes a hidden copy that is not logged, and frees its quota. If that fails, a later batch or scan removes it.
     pub async fn discard(&self, name: &str) {
         let Ok(work) = self.mount.begin().await else { return };
         let Ok(change) = self.mount.begin_change(&work).await else { return };
