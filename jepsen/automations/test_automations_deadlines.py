@@ -195,8 +195,10 @@ def test_only_a_new_file_meets_a_deadline_and_a_clock_that_was_ahead_stops_nothi
     soon(lambda: node.get(f"users/{supplier.name}/retention")["state"] == "finished")
     assert (supplier.home / "in/list.csv").exists()
 
+    soon(lambda: node.metric("flotilla_automation_deadlines_missed") == 1)
     node.set_back_to(0, 4)
     soon(lambda: "missing" not in supplier.expected())
+    soon(lambda: node.metric("flotilla_automation_deadlines_missed") == 0)
     premature = len(supplier.verdicts())
 
     def await_verdicts(count):
