@@ -150,7 +150,7 @@ fn route_table() -> Routes {
             Post,
             "/directories/links/{username}",
             ResetDirectoryUser,
-            "Links a user to the LDAP entry that a name finds now",
+            "Ties a user to the LDAP entry that currently has a name",
             directories::link,
         )
         .route(Get, "/moves", ListMoves, "Unfinished and recently ended moves of users' files", moves::list)
@@ -159,10 +159,10 @@ fn route_table() -> Routes {
         .route(Post, "/moves/{username}/pause", PauseMove, "Stops a move until it is resumed", moves::pause)
         .route(Post, "/moves/{username}/resume", ResumeMove, "Resumes a move", moves::resume)
         .route(Post, "/moves/{username}/cancel", CancelMove, "Ends a move and removes its copies", moves::cancel)
-        .route(Get, "/actions", ListActions, "Hook calls that are owed or given up", actions::list)
+        .route(Get, "/actions", ListActions, "Hook calls that are pending or given up", actions::list)
         .route(Post, "/actions/resend", ResendActions, "Queues given-up hook calls again", actions::resend)
         .route(Post, "/actions/dismiss", DismissActions, "Forgets given-up hook calls", actions::dismiss)
-        .route(Get, "/uploads", ListUploads, "Uploads that are kept for a resume", uploads::list)
+        .route(Get, "/uploads", ListUploads, "Interrupted uploads that can be resumed", uploads::list)
         .route(Delete, "/uploads/{username}/{id}", RemoveUpload, "Discards an interrupted upload", uploads::remove)
         .route(Get, "/links", ListLinks, "The links of all users", links::list_all)
         .route(Get, "/links/{username}", ListLinks, "A user's links in the portal", links::list)
@@ -257,7 +257,7 @@ fn automation_routes(routes: Routes) -> Routes {
         [RecordAction::List, RecordAction::Get, RecordAction::Create, RecordAction::Update, RecordAction::Delete]
             .map(Verb::of_automation);
     routes
-        .route(Get, "/automations", list, "Automations, with their owed jobs", automations::list)
+        .route(Get, "/automations", list, "Automations, with their pending jobs", automations::list)
         .route(Post, "/automations", create, "Creates an automation", automations::create)
         .route(Get, "/automations/{name}", read, "An automation, with its last outcomes", automations::get)
         .route(Put, "/automations/{name}", change, "Replaces an automation", automations::replace)

@@ -148,21 +148,21 @@ tests:
           - exp_labels: {severity: critical, job: flotilla}
             exp_annotations:
               summary: No node has a lease
-              description: Logins and changes are refused, and all sessions were cut. Bring a majority of the nodes back.
+              description: Logins and changes are refused, and all sessions have ended. Bring a majority of the nodes back.
       - eval_time: 1m
         alertname: FlotillaLeasesLost
         exp_alerts:
           - exp_labels: {severity: warning, job: flotilla, instance: n1}
             exp_annotations:
               summary: n1 lost its lease
-              description: All its sessions were cut. Look for pauses, full disks and broken links at that time.
+              description: The node ended all its sessions. Look for pauses, full disks and network faults at that time.
       - eval_time: 1m
         alertname: FlotillaLeaseNearEnd
         exp_alerts:
           - exp_labels: {severity: critical, job: flotilla, instance: n1}
             exp_annotations:
               summary: n1 does not keep its lease
-              description: Its renewals do not get through (0s left). When it ends the node's sessions are cut.
+              description: Its renewals do not get through (0s left). When the lease runs out, the node ends its sessions.
       - {eval_time: 10m, alertname: FlotillaQuorumAtRisk, exp_alerts: []}
     input_series:
       - {series: 'flotilla_certificate_expires_seconds{certificate="admin",instance="n1",job="flotilla"}', values: '2600000x2175'}
@@ -222,7 +222,7 @@ tests:
           - exp_labels: {severity: warning, job: flotilla, instance: n2}
             exp_annotations:
               summary: n2 lost its lease
-              description: All its sessions were cut. Look for pauses, full disks and broken links at that time.
+              description: The node ended all its sessions. Look for pauses, full disks and network faults at that time.
       - {eval_time: 10m, alertname: FlotillaNodeDown, exp_alerts: []}
       - {eval_time: 10m, alertname: FlotillaQuorumLost, exp_alerts: []}
       - {eval_time: 10m, alertname: FlotillaNotReady, exp_alerts: []}
@@ -531,15 +531,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: flotilla}
             exp_annotations:
-              summary: 4 accounts count more than they store
-              description: They wait for a scan, which runs when an account is idle. `flotilla quota scan USER` asks for one.
+              summary: 4 quota counters count more than is stored
+              description: They wait for a scan, which runs when the home or folder is idle. `flotilla quota scan USER` asks for one.
       - eval_time: 80m
         alertname: FlotillaQuotaUncertain
         exp_alerts:
           - exp_labels: {severity: warning, job: flotilla}
             exp_annotations:
-              summary: 2 accounts take no uploads before a scan
-              description: Their use is not known. `flotilla quota scan USER` asks for a scan.
+              summary: 2 quota counters block uploads until a scan
+              description: Their usage is not known. `flotilla quota scan USER` asks for a scan.
     input_series:
       - {series: 'flotilla_panics_total{instance="n1",job="flotilla"}', values: '0x9 1x90'}
       - {series: 'flotilla_panics_total{instance="n1",job="flotilla",in="sftp_job"}', values: '_x10 1x90'}
@@ -606,7 +606,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: flotilla}
             exp_annotations:
-              summary: 40 hook calls are owed
+              summary: 40 hook calls are pending
               description: That is more than ended in the last hour. The hook is down or too slow. See `flotilla action list`.
       - {eval_time: 80m, alertname: FlotillaHookCallsGivenUp, exp_alerts: []}
       - {eval_time: 110m, alertname: FlotillaHookCallsGivenUp, exp_alerts: []}
@@ -686,7 +686,7 @@ tests:
           - exp_labels: {severity: warning, job: flotilla}
             exp_annotations:
               summary: The clock has jumped 7200 seconds ahead
-              description: Check the nodes' clocks. Retention believes the new time after a day. The downtime of the whole cluster shows as such a jump too.
+              description: Check the nodes' clocks. Retention accepts the new time after a day. The downtime of the whole cluster shows as such a jump too.
     input_series:
       - {series: 'flotilla_automation_jobs_stuck{instance="n1",job="flotilla"}', values: '2x9 0x9'}
       - {series: 'flotilla_automations_stopped{instance="n1",job="flotilla"}', values: '2x9 0x9'}
@@ -796,7 +796,7 @@ tests:
           - exp_labels: {severity: warning, job: flotilla, instance: n2}
             exp_annotations:
               summary: n2 cannot reach a node that is up
-              description: Stopping another node can cost the quorum. `flotilla cluster status` names the link.
+              description: Stopping another node can cost the quorum. `flotilla cluster status` names both nodes.
     input_series:
       - {series: 'flotilla_peers_unreachable{instance="n2",job="flotilla"}', values: '0 0 1 0x4 1x9 0x9'}
   - name: retention is paused for a while (written series)

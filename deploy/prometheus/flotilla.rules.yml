@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node has a lease
-          description: Logins and changes are refused, and all sessions were cut. Bring a majority of the nodes back.
+          description: Logins and changes are refused, and all sessions have ended. Bring a majority of the nodes back.
       - alert: FlotillaQuorumAtRisk
         expr: >-
           sum by (job) (flotilla_raft_is_voter{job="flotilla"})
@@ -34,20 +34,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach a node that is up"
-          description: Stopping another node can cost the quorum. `flotilla cluster status` names the link.
+          description: Stopping another node can cost the quorum. `flotilla cluster status` names both nodes.
       - alert: FlotillaLeaseNearEnd
         expr: flotilla_lease_remaining_seconds{job="flotilla"} < 2
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not keep its lease"
-          description: Its renewals do not get through ({{ $value | humanizeDuration }} left). When it ends the node's sessions are cut.
+          description: Its renewals do not get through ({{ $value | humanizeDuration }} left). When the lease runs out, the node ends its sessions.
       - alert: FlotillaLeasesLost
         expr: increase(flotilla_raft_leases_lost_total{job="flotilla"}[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lost its lease"
-          description: All its sessions were cut. Look for pauses, full disks and broken links at that time.
+          description: The node ended all its sessions. Look for pauses, full disks and network faults at that time.
       - alert: FlotillaNotReady
         expr: flotilla_ready{job="flotilla"} == 0
         for: 2m
@@ -69,15 +69,15 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} accounts count more than they store"
-          description: They wait for a scan, which runs when an account is idle. `flotilla quota scan USER` asks for one.
+          summary: "{{ $value }} quota counters count more than is stored"
+          description: They wait for a scan, which runs when the home or folder is idle. `flotilla quota scan USER` asks for one.
       - alert: FlotillaQuotaUncertain
         expr: max by (job) (flotilla_quota_uncertain_accounts{job="flotilla"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} accounts take no uploads before a scan"
-          description: Their use is not known. `flotilla quota scan USER` asks for a scan.
+          summary: "{{ $value }} quota counters block uploads until a scan"
+          description: Their usage is not known. `flotilla quota scan USER` asks for a scan.
 
   - name: flotilla-storage
     rules:
@@ -173,7 +173,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} hook calls are owed"
+          summary: "{{ $value }} hook calls are pending"
           description: That is more than ended in the last hour. The hook is down or too slow. See `flotilla action list`.
       - alert: FlotillaHookCallsGivenUp
         expr: max by (job) (flotilla_actions_given_up{job="flotilla"}) > 0
@@ -210,7 +210,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock has jumped {{ $value }} seconds ahead"
-          description: Check the nodes' clocks. Retention believes the new time after a day. The downtime of the whole cluster shows as such a jump too.
+          description: Check the nodes' clocks. Retention accepts the new time after a day. The downtime of the whole cluster shows as such a jump too.
       - alert: FlotillaAutomationUserRemoved
         expr: max by (job) (flotilla_automation_users_removed{job="flotilla"}) > 0
         labels: {severity: warning}

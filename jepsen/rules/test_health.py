@@ -259,7 +259,7 @@ def test_a_broken_link_between_two_followers_shows_on_every_node(tmp_path):
         assert "\nflotilla_peers_unreachable 1\n" in requests.get(cluster.admins[1] + "/metrics").text
         assert cluster.metric("flotilla_peers_unreachable") == 0
         overview = console_of(cluster).page("")
-        assert "Serving with a broken link" in overview and "cannot reach" in overview
+        assert "Serving with a network fault" in overview and "cannot reach" in overview
 
         for node in [2, 3]:
             (tmp_path / f"node{node}/conf.d/routes.toml").unlink()

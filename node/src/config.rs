@@ -249,7 +249,7 @@ pub enum LogCompat {
 #[serde(deny_unknown_fields, default)]
 pub struct SubsystemSection {
     pub socket: PathBuf,
-    /// Accounts with a lower uid are refused as system accounts.
+    /// System users with a lower uid are refused.
     pub min_uid: u32,
     /// The only folder that `flotilla subsystem -d` may name. Any user can run that command.
     pub base_home_dir: Option<PathBuf>,

@@ -155,7 +155,7 @@ fn account_menu(cx: &Context) -> Markup {
         details #account .menu {
             summary { (ui::text(cx.caller.admin().map_or("", |name| name.as_str()))) (Icon::Open) }
             div.card {
-                a href=(ui::url("/account", &[])) { "Your account" }
+                a href=(ui::url("/account", &[])) { "Your profile" }
                 button.scripted type="button" data-dialog="shortcuts" { "Keyboard shortcuts" }
                 form.tabs method="post" action=(ui::url("/theme", &[])) aria-label="Theme" {
                     (ui::hidden([("next", if is_post(cx) { BASE } else { &cx.visit.target })]))

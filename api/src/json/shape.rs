@@ -133,8 +133,8 @@ pub(crate) struct RoleBody {
     total_sessions: Option<u64>,
     /// The ceiling in bytes for the sum of the users' `total_data_transfer`.
     total_transfer_size: Option<u64>,
-    /// The parts of the portal that the role's admins may grant to its users: some of `files`, `links`, `password`,
-    /// `keys` and `codes`, or `all`. A PUT that omits the list keeps it.
+    /// The portal rights that the role's admins may grant to its users: some of `files`, `links`, `password`, `keys`
+    /// and `codes`, or `all`. A PUT that omits the list keeps it.
     may_grant_portal: Option<Vec<String>>,
 }
 
@@ -197,7 +197,7 @@ pub(crate) struct RoleShown {
     /// The ceiling in bytes for the sum of the users' `total_data_transfer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     total_transfer_size: Option<u64>,
-    /// The parts of the portal that the role's admins may grant to its users.
+    /// The portal rights that the role's admins may grant to its users.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     may_grant_portal: Vec<String>,
     /// The names of the admins that have this role.

@@ -30,15 +30,15 @@ pub(super) struct PageShown {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct ListQuery {
-    /// Only the given-up actions.
+    /// Only the given-up hook calls.
     given_up: bool,
-    /// Only actions with a greater id.
+    /// Only hook calls with a greater id.
     after: u64,
     /// The page size, from 1 to 500. The default is 100.
     limit: Option<usize>,
 }
 
-/// A selection of given-up actions, by either `ids` or `all`.
+/// A selection of given-up hook calls, by either `ids` or `all`.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "ActionSelection")]

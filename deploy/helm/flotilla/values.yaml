@@ -8,12 +8,12 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Without create and name, the pods use the namespace's default account, with its role and pull secrets.
+# Without create and name, the pods use the namespace's default service account, with its role and pull secrets.
 serviceAccount:
   create: false
-  # The account to create (empty: RELEASE-flotilla), or an existing one.
+  # The service account to create (empty: RELEASE-flotilla), or an existing one.
   name: ""
-  # Annotations of the created account, such as eks.amazonaws.com/role-arn.
+  # Annotations of the created service account, such as eks.amazonaws.com/role-arn.
   annotations: {}
 
 # The pods' user, group and fsGroup. "platform" leaves them to a platform that assigns them, such as OpenShift.

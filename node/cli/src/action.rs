@@ -11,7 +11,7 @@ use super::output::Output;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ActionCommand {
-    /// Lists the hook calls that are owed or given up, oldest first.
+    /// Lists the hook calls that are pending or given up, oldest first.
     List {
         /// Lists only the given-up calls.
         #[arg(long)]

@@ -42,7 +42,7 @@ pub enum AutomationCommand {
         /// The number of an event, as `flotilla events` shows it.
         #[arg(long, group = "what", value_parser = clap::value_parser!(u64).range(1..))]
         event: Option<u64>,
-        /// Sends a trial notice to the receiver and the fixed addresses.
+        /// Sends a test notice to the receiver and the fixed addresses.
         #[arg(long, group = "what")]
         send: bool,
     },

@@ -23,7 +23,7 @@ pub enum BanCommand {
         /// Puts it on the safe list. It is then never banned, and a wider block does not apply.
         #[arg(long)]
         safe: bool,
-        /// Adds only this protocol. An entry on the same list keeps its others.
+        /// Applies the entry only to this protocol. An existing entry on the same list also keeps its other protocols.
         #[arg(long, ignore_case = true, value_parser = BanSpec::PROTOCOLS)]
         protocol: Option<String>,
         /// Why the entry exists.

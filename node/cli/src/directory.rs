@@ -20,7 +20,7 @@ pub enum DirectoryCommand {
         /// The name as a client would type it.
         name: String,
     },
-    /// Gives a user and its files to the LDAP entry that has its name now.
+    /// Ties a user to the LDAP entry that currently has its name. That entry gets the user's files.
     #[command(after_help = "Example:\n  flotilla directory link smith --login jones")]
     Link {
         username: String,

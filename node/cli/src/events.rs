@@ -33,7 +33,8 @@ pub struct EventsArgs {
 
 #[derive(Subcommand, Clone, Debug)]
 enum EventsCommand {
-    /// Shows the life of one file, over renames and automations' deliveries, and across the users who see it.
+    /// Shows the history of one file. It follows renames and automations' deliveries, and covers all users who see the
+    /// file.
     #[command(after_help = "Example:\n  flotilla events file partner /in/invoice-0412.csv")]
     File {
         /// A user who sees or saw the file.

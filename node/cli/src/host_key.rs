@@ -26,7 +26,7 @@ pub enum HostKeyCommand {
     Retire {
         /// Removes these keys instead. An announced key can be withdrawn in this way.
         fingerprints: Vec<String>,
-        /// Goes on although some clients may warn.
+        /// Removes the keys although some clients may then warn about a changed host key.
         #[arg(long)]
         force: bool,
     },

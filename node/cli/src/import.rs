@@ -49,7 +49,7 @@ pub enum ImportCommand {
         /// The shadow file with the password hashes.
         #[arg(long, value_name = "FILE")]
         shadow: Option<PathBuf>,
-        /// System accounts below this uid are skipped.
+        /// System users below this uid are skipped.
         #[arg(long, default_value_t = 1000)]
         min_uid: u32,
         #[command(flatten)]
@@ -59,7 +59,7 @@ pub enum ImportCommand {
     UsersConf(FileSourceArgs),
     /// Plans an import from a folder with a file of keys, or a home with .ssh/authorized_keys, for each user.
     Keys(FileSourceArgs),
-    /// Plans an import from an account file of Tahoe-LAFS.
+    /// Plans an import from a Tahoe-LAFS account file.
     #[command(alias = "tahoe")]
     Accounts {
         /// The URL of a Tahoe-LAFS gateway. Each user's root capability then becomes its home.
@@ -68,7 +68,7 @@ pub enum ImportCommand {
         #[command(flatten)]
         from: FileSourceArgs,
     },
-    /// Prints a database's row for the user in SFTPGO_LOGIND_USER. It is the program of a pre-login directory.
+    /// Prints a database's row for the user in SFTPGO_LOGIND_USER. Use it as the hook of a pre-login directory.
     Lookup(LookupArgs),
     /// Lists the verdict on every row of a plan.
     Show {

@@ -118,7 +118,7 @@ pub enum AdminCommand {
     /// Moves a user's files to another storage.
     #[command(subcommand)]
     Move(moves::MoveCommand),
-    /// Lists hook calls that are owed or given up, and sends them again.
+    /// Lists hook calls that are pending or given up, and sends them again.
     #[command(subcommand)]
     Action(action::ActionCommand),
     /// Moves files and sends notices when a file comes, or when it does not.

@@ -11,7 +11,7 @@ use super::output::{Output, to_json};
 pub enum LinkCommand {
     /// Lists a user's links, or those of all users. Their secrets are not stored.
     List { username: Option<String> },
-    /// Ends a link, and cuts the transfers of its guests.
+    /// Ends a link, and interrupts the transfers of its guests.
     Revoke {
         username: String,
         /// The link's id, as shown by `list` and in the history.

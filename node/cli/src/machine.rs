@@ -35,7 +35,7 @@ pub struct RestoreArgs {
     /// The new cluster keeps this key. Without it, a new cluster key and new host keys are generated.
     #[arg(long)]
     pub old_cluster_key_file: Option<PathBuf>,
-    /// Begins with an empty storage where the backup counts files and none is found.
+    /// Restores even if a storage is empty although the backup counts files in it.
     #[arg(long)]
     pub force: bool,
     /// The node's configuration file. `conf.d/*.toml` in its folder and FLOTILLA_SECTION__KEY variables override it.

@@ -13,7 +13,8 @@ pub enum MountCommand {
     /// Mounts a virtual folder. It replaces a mount at the same path.
     Mount {
         name: String,
-        /// The folder or a part of it, and its path: inbox=/in, or docs/public=/docs:ro for reading only.
+        /// The virtual folder or one of its subfolders, and the path to mount it at: inbox=/in, or docs/public=/docs:ro
+        /// for reading only.
         #[arg(value_parser = parse_mount, value_name = "FOLDER=PATH")]
         mount: Mount,
     },

@@ -29,7 +29,8 @@ pub enum MoveCommand {
         /// Copy speed limit, in KiB/s or with a unit: 10MiB; 0 = unlimited.
         #[arg(long, value_parser = crate::values::rate, default_value_t = 0)]
         bandwidth: u64,
-        /// Seconds to wait for the user's sessions to end before the switch to the new home cuts them. Default: 600.
+        /// Seconds to wait for the user's sessions to end. The switch to the new home then ends those that remain.
+        /// Default: 600.
         #[arg(long)]
         grace_seconds: Option<u32>,
         /// Keeps the old files.
@@ -46,7 +47,7 @@ pub enum MoveCommand {
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Pauses a move. The files copied so far are kept.
+    /// Pauses a move. The files copied so far stay.
     Pause { username: String },
     /// Resumes a move that was paused by an admin or by an error.
     Resume {

@@ -46,7 +46,7 @@ pub enum QuotaCommand {
         #[arg(long, default_value_t = 600, requires = "wait", value_parser = clap::value_parser!(u64).range(1..=86_400))]
         timeout: u64,
     },
-    /// Lists the users whose folder waits for a scan or is being scanned.
+    /// Lists the users whose home waits for a scan or is being scanned.
     Scans,
 }
 

@@ -10,8 +10,8 @@ use super::shared_fields::FieldSetter;
 
 #[derive(Args, Clone, Debug, Default)]
 pub(super) struct RuleFields {
-    /// Mounts a virtual folder, or a part of it, such as inbox=/in or docs/public=/docs:ro. Can be repeated. Replaces
-    /// the current list. "" clears it.
+    /// Mounts a virtual folder or one of its subfolders, such as inbox=/in or docs/public=/docs:ro. Can be repeated.
+    /// Replaces the current list. "" clears it.
     #[arg(long, value_name = "FOLDER=PATH")]
     mount: Vec<String>,
     /// File names that a folder allows or denies, such as '/in=*.csv,*.xml' or '/=!*.exe:hide'. Can be repeated.
@@ -55,14 +55,14 @@ pub(super) struct RuleFields {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     allow_certificates: Option<bool>,
     /// How uploads are stored: whole, resumable or direct. Choose whole for scheduled jobs. With direct, readers can
-    /// take half files. "" leaves it to the groups and the node.
+    /// see incomplete files. "" leaves it to the groups and the node.
     #[arg(long, value_name = "MODE")]
     upload_mode: Option<String>,
     /// Refuses FTP without TLS.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     require_ftp_tls: Option<bool>,
     /// Which end of a data connection completes an FTP upload: careful, or any for clients such as .NET. With any, a
-    /// killed client stores a part as the file. "" leaves it to the groups and the node.
+    /// client that is killed leaves an incomplete file. "" leaves it to the groups and the node.
     #[arg(long, value_name = "END")]
     ftp_upload_end: Option<String>,
     /// Whether FTP's ASCII mode converts line ends: off, on, or on-request for only after TYPE A. "" clears it.
@@ -72,12 +72,12 @@ pub(super) struct RuleFields {
     /// the current list. "" clears it.
     #[arg(long, value_name = "RANGE")]
     ftp_data_address: Vec<String>,
-    /// What is allowed in the portal: some of files,links,password,keys,codes, or all. Add guests-anywhere to free
+    /// What is allowed in the portal: some of files,links,password,keys,codes, or all. Add guests-anywhere to exempt
     /// the guests of new links from the user's address rules. Replaces the current list. "" closes the portal.
     #[arg(long, value_name = "RIGHTS", value_delimiter = ',')]
     portal: Vec<String>,
-    /// SFTPGo's denial that takes from --portal, such as shares-disabled. Can be repeated. Replaces the current list.
-    /// "" clears it.
+    /// Removes a right that --portal grants. Give SFTPGo's name for the restriction, such as shares-disabled. Can be
+    /// repeated. Replaces the current list. "" clears it.
     #[arg(long, value_name = "DENIAL")]
     web_client: Vec<String>,
     /// Time for which a node remembers that a directory accepted a credential.

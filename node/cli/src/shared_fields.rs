@@ -56,7 +56,7 @@ struct FilterFields {
     /// publickey+keyboard-interactive. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_login_method: Vec<String>,
-    /// Allows only logins behind sshd, by denying all login methods. --denied-login-method "" ends that.
+    /// Allows only logins behind sshd, by denying all login methods. To undo it, pass --denied-login-method "".
     #[arg(long, conflicts_with = "denied_login_method")]
     sshd_only: bool,
     #[arg(long, help = flotilla_api::human::protocols::help(

@@ -9,7 +9,7 @@ use super::output::{Output, to_json};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum UploadCommand {
-    /// Lists the uploads that have data to resume from.
+    /// Lists the interrupted uploads that can be resumed.
     List {
         /// Lists only this user's uploads.
         #[arg(long)]

@@ -116,7 +116,7 @@ pub enum UserCommand {
         /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
-        /// The user must change the password in the portal within 7 days. It opens nothing else.
+        /// The user must change the password in the portal within 7 days. The password works for nothing else.
         #[arg(long, conflicts_with = "no_password")]
         temporary: bool,
     },

@@ -18,7 +18,7 @@ pub struct UserFields {
     /// File of public keys, one per line as in authorized_keys. Can be repeated. Replaces the current keys.
     #[arg(long = "key-file", value_name = "FILE")]
     key_files: Vec<PathBuf>,
-    /// The account's last valid day (2027-01-31, UTC), its time of expiry ("2027-01-31 18:00"), or "never".
+    /// The user's last valid day (2027-01-31, UTC), its time of expiry ("2027-01-31 18:00"), or "never".
     #[arg(long, value_parser = date::parse, value_name = "DATE")]
     expiration_date: Option<u64>,
     /// Owner of the user's files on the storage; 0 = the service's own user.

@@ -293,7 +293,7 @@ async function attempt(item, progress) {
   const offset = kept < file.size ? kept : 0;
   if (offset > 0 || progress.sent > 0) {
     one(".remark", item.row).textContent =
-      offset > 0 ? `Resumed at ${size(offset)}.` : "Started again: no part was kept.";
+      offset > 0 ? `Resumed at ${size(offset)}.` : "Could not resume, so started again.";
   }
   const headers = {
     ...tag,

@@ -54,7 +54,7 @@ fn framed(call: &Call, holder: &Holder, title: &str, content: Markup) -> Respons
             details.menu {
                 summary { (ui::text(&holder.user.username)) (Icon::Open) }
                 div.card {
-                    a href="/account" { "Account" }
+                    a href="/account" { "Profile" }
                     form.inline method="post" action="/logout" { (csrf(call)) button { "Log out" } }
                 }
             }
@@ -90,7 +90,7 @@ pub(crate) fn failure(call: &Call, failure: &Failure, has_start: bool) -> Respon
         div.card.narrow.form {
             div.verdict { (ui::mark(Tone::Warn, Icon::Warn)) h1 { (title) } }
             p role="alert" { (ui::text(ui::sentence(&failure.text))) }
-            @if has_start { div.row { a.button href="/" { "Go to the start" } a.button href="/account" { "Account" } } }
+            @if has_start { div.row { a.button href="/" { "Go to the start" } a.button href="/account" { "Profile" } } }
         }
     };
     with_status(Some(failure), bare(call, title, "", content))

@@ -31,7 +31,8 @@ pub struct ProbeArgs {
     /// The file with the trusted host keys. Default: ~/.ssh/known_hosts.
     #[arg(long, value_name = "FILE")]
     known_hosts: Option<PathBuf>,
-    /// Also try a large file and odd names through the first address, and compare their bytes. This proves a new store.
+    /// Also try a large file and odd names through the first address, and compare their bytes. Use it to test a new
+    /// store.
     #[arg(long)]
     thorough: bool,
     /// The time that each step may take. With --thorough the default is 300.

@@ -15,9 +15,9 @@ pub const KNOWN_ACTIONS: &str =
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ActionsSection {
-    /// The actions that call the hook, such as `upload`, `pre-upload` and `delete`.
+    /// The events that call the hook, such as `upload`, `pre-upload` and `delete`.
     pub execute_on: BTreeSet<String>,
-    /// The actions in `execute_on` for which the client waits. It always waits for `pre-` actions.
+    /// The events in `execute_on` at which the client waits for the hook. It always waits at `pre-` events.
     pub execute_sync: BTreeSet<String>,
     /// The absolute path of a program, or an HTTP or HTTPS URL.
     #[serde(serialize_with = "without_login")]

@@ -15,7 +15,7 @@ pub struct DirectorySection {
     /// The name by which users refer to the directory. It must be the same on all nodes.
     pub name: String,
     pub kind: DirectoryKind,
-    /// The absolute path of a program, or an HTTP or HTTPS URL. For `tahoe`, the URL of the account server.
+    /// The absolute path of a program, or an HTTP or HTTPS URL. For `tahoe`, the URL of Tahoe's account server.
     #[serde(default, serialize_with = "super::actions::without_login")]
     pub hook: String,
     /// The program's arguments.
@@ -30,7 +30,8 @@ pub struct DirectorySection {
     /// Calls an HTTPS URL through the proxy in `HTTPS_PROXY`.
     #[serde(default)]
     pub use_proxy: bool,
-    /// The only kind of credential that an `external-auth` hook is asked about. The stored user decides the other.
+    /// The only kind of credential that an `external-auth` hook is asked about. The other kind is checked against the
+    /// stored user.
     pub scope: Option<Scope>,
     /// Counts a hook's exit code or HTTP error as a wrong credential, for hooks that have no other way to say no.
     #[serde(default)]
@@ -38,12 +39,14 @@ pub struct DirectorySection {
     /// Asks a `pre-login` hook only about unknown names. Its users become ordinary users.
     #[serde(default)]
     pub new_users_only: bool,
-    /// The source of an import. The directory creates no user before its first round, or while its rows wait.
+    /// The source name of an import whose rows must arrive first. The directory creates no user before that import's
+    /// first run, after a failed run, or while a refused row has no user.
     pub after_import: Option<String>,
     /// The time for an answer, from 1 to 5 seconds.
     #[serde(default = "max_timeout_seconds")]
     pub timeout_seconds: u64,
-    /// How long an answer counts for open sessions, links and logins to the portal, from 1 to 86,400 seconds.
+    /// How long the directory's answer stays valid for open sessions, links and logins to the portal, from 1 to 86,400
+    /// seconds.
     pub recheck_seconds: Option<u64>,
     /// The folder inside which the homes must lie. Without it, only stores can be homes.
     #[serde(default)]
@@ -95,8 +98,8 @@ pub struct GroupMapping {
     /// The first such group that a user joins is the primary group. All others are secondary.
     #[serde(default)]
     pub primary: bool,
-    /// Takes an LDAP group that the server does not show as one without members. Otherwise logins fail meanwhile, if
-    /// the cluster's group has more than folders.
+    /// Treats the LDAP group as empty if the server does not show it. Otherwise logins fail while the LDAP group is
+    /// missing, unless the cluster's group has only folders.
     #[serde(default)]
     pub optional: bool,
 }
@@ -110,7 +113,7 @@ pub struct LdapSection {
     pub fallback_urls: Vec<String>,
     /// Sends passwords to an `ldap://` server in the clear, without StartTLS.
     pub plaintext: bool,
-    /// The account that searches for users. Without it, the search is anonymous.
+    /// The DN of the service account that searches for users. Without it, the search is anonymous.
     pub bind_dn: String,
     pub bind_password_file: Option<PathBuf>,
     pub base_dn: String,

@@ -17,7 +17,8 @@ use super::check::ProblemCollector;
 #[serde(deny_unknown_fields, default)]
 pub struct SftpSection {
     pub listen: Vec<Listen>,
-    /// The `HOST` or `HOST:PORT` that partners connect to, such as the balancer's. The console tells it to them.
+    /// The `HOST` or `HOST:PORT` that partners connect to, such as the balancer's. The console shows it in a partner's
+    /// connection details.
     pub public_address: String,
     /// Addresses or CIDR ranges whose PROXY headers are trusted.
     pub trusted_proxies: Vec<String>,
@@ -59,7 +60,7 @@ pub struct SftpSection {
     /// upload can be resumed. A user's or group's `upload_mode` replaces it.
     #[schemars(range(max = 2))]
     pub upload_mode: u8,
-    /// How long an interrupted upload is kept for resuming.
+    /// How long an interrupted upload can be resumed.
     pub keep_hours: u32,
     /// How changes of mode, owner and times are handled, numbered as in SFTPGo. 0 and 2: applied. 1: silently ignored.
     #[schemars(range(max = 2))]
@@ -74,7 +75,8 @@ pub struct SftpSection {
     pub commands: Vec<Program>,
     /// Whether uploads, downloads and commands enter the cluster's history.
     pub file_events: bool,
-    /// How long running transfers may continue after SIGTERM or `cluster drain` before they are cut. At most an hour.
+    /// How long running transfers may continue after SIGTERM or `cluster drain` before the node ends them. At most an
+    /// hour.
     pub drain_seconds: u32,
 }
 
@@ -85,7 +87,7 @@ pub struct PenaltiesSection {
     pub auth_failed_seconds: u64,
     pub no_auth_seconds: u64,
     pub grace_seconds: u64,
-    /// For a connection that a crowded node has closed, because its login took too long.
+    /// The penalty for a connection that a crowded node has closed, because its login took too long.
     pub crowded_seconds: u64,
     pub crash_seconds: u64,
     /// An address is banned once its penalties add up to this time.

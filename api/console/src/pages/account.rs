@@ -44,10 +44,10 @@ fn page(cx: &Context, error: Option<&ApiError>) -> Reply {
         @if let Some(source) = cx.visit.source { " from " (ui::code(source.ip().to_canonical())) }
     };
     let content = html! {
-        (ui::heading("Your account", subtitle, super::totp::link("/account/totp", "")))
+        (ui::heading("Your profile", subtitle, super::totp::link("/account/totp", "")))
         div.split { (permissions_card(cx)) div { (password_card(cx, name, error)) } }
     };
-    Page::new("Your account", content).with_error(error).into()
+    Page::new("Your profile", content).with_error(error).into()
 }
 
 fn permissions_card(cx: &Context) -> Markup {

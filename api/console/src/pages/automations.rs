@@ -125,7 +125,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let buttons = html! {
         a.button href=(cx.url_with(&[("test", "yes")])) { "Try on the last 7 days" }
         @if !one.call.is_empty() || one.mail.iter().any(|to| to != flotilla_model::AutomationSpec::THE_USER) {
-            (cx.post_button(SEND, &name, "", "Send a trial notice"))
+            (cx.post_button(SEND, &name, "", "Send a test notice"))
         }
         (cx.post_button(REMOVE, &name, "danger", "Remove…"))
         @if cx.may(CHANGE) { a.button.main href=(ui::url("/automation/edit", &name)) { (Icon::Edit) "Edit" } }

@@ -101,7 +101,7 @@ fn heading(cx: &Context, user: &User, state: UserState) -> Markup {
 
 fn suspension(why: &str) -> Markup {
     let text = html! {
-        b { (ui::text(ui::sentence(why))) } " It can log in again after a round that finds the cause removed."
+        b { (ui::text(ui::sentence(why))) } " The user can log in again once an import finds the cause removed."
     };
     ui::notice(ui::Tone::Bad, text, "")
 }

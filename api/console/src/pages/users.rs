@@ -93,7 +93,7 @@ fn first_page_button(cx: &Context) -> Markup {
 fn empty(cx: &Context, found: &FoundUsers) -> Markup {
     if found.total == 0 {
         let text = html! {
-            "Users are the accounts that transfer files."
+            "Users log in to transfer files."
             @if cx.may(Verb::Import) {
                 " " code { "flotilla import" } " brings them from SFTPGo, OpenSSH or a database."
             }

@@ -163,7 +163,7 @@ pub(crate) struct MountShown {
     /// The folder's limit in bytes, or -1 if the mount was saved with that.
     quota_size: i64,
     quota_files: i64,
-    /// The part of the folder that is mounted, with a leading slash.
+    /// The subfolder that is mounted, with a leading slash.
     #[serde(skip_serializing_if = "is_unset")]
     subpath: String,
     #[serde(skip_serializing_if = "is_unset")]

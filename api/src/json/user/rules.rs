@@ -20,7 +20,7 @@ pub(crate) struct MountBody {
     /// it is. -1 for both limits is accepted only for users without a quota.
     quota_size: Option<i64>,
     quota_files: Option<i64>,
-    /// The part of the folder that is mounted. A PUT that omits it keeps it.
+    /// The subfolder that is mounted. A PUT that omits it keeps it.
     subpath: Option<String>,
     /// A PUT that omits it keeps it.
     read_only: Option<bool>,

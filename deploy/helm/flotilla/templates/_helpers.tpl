@@ -2,7 +2,7 @@
 {{- .Release.Name | trunc 40 | trimSuffix "-" }}-flotilla
 {{- end }}
 
-{{/* The pods' account, or nothing for the namespace's default. An older release's values lack serviceAccount. */}}
+{{/* The pods' service account, or nothing for the default one. An older release's values lack serviceAccount. */}}
 {{- define "flotilla.serviceAccountName" -}}
 {{- if (.Values.serviceAccount).name }}
 {{- .Values.serviceAccount.name }}

@@ -76,10 +76,11 @@ pub struct AutomationFields {
     /// Calls this [[receiver]] of the nodes' configuration.
     #[arg(long, help_heading = STEPS, value_name = "RECEIVER")]
     call: Option<String>,
-    /// Stops it. It makes no new jobs, and its waiting ones stay. After a restore, this ends the alert.
+    /// Stops the automation. It makes no new jobs, and its waiting ones stay. After a restore, this also ends the alert
+    /// about the stopped automation.
     #[arg(long, conflicts_with = "enable")]
     disable: bool,
-    /// Starts it again.
+    /// Starts the automation again.
     #[arg(long)]
     enable: bool,
 }

@@ -30,10 +30,12 @@ pub struct Filter {
     /// Only events of files with this name, in any folder. *, ? and [a-z] make it a pattern.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub name: Option<String>,
-    /// Only events of files whose name contains these words, in any case. A word with / is sought in the path.
+    /// Only events of files whose name contains these words, in any case. A word that contains / is matched against the
+    /// path.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     pub name_part: Option<String>,
-    /// Only the events of a link. Give its address, its id or words of its label. Of an address, only the id is sent.
+    /// Only the events of a link. Give its address, its id or words of its label. If you give the address, only the
+    /// link's id is sent to the node.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub link: Option<String>,
     /// Only the changes of this group. With --user, that user's events too.

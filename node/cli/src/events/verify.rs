@@ -30,7 +30,8 @@ type Head = (u64, [u8; 32]);
 pub struct VerifyArgs {
     /// An export in JSON Lines, a node's data folder, or the folder `history` in it.
     path: PathBuf,
-    /// A head that an earlier check printed. The data must hold this event with this hash.
+    /// The last event's number and hash (the head), as an earlier check printed them. The data must hold this event
+    /// with this hash.
     #[arg(long, value_name = "NUMBER:HASH", value_parser = parse_head)]
     head: Option<Head>,
     /// A digest that an earlier check of this export printed. The export must be unchanged since then.
@@ -39,8 +40,8 @@ pub struct VerifyArgs {
     /// Repeats the export's search in the cluster. Both must have the same events.
     #[arg(long)]
     compare: bool,
-    /// Accepts gaps that the export's filter does not explain, and events without a proof. A head vouches for nothing
-    /// before a gap.
+    /// Accepts gaps that the export's filter does not explain, and events without a proof. --head then proves nothing
+    /// about the events before a gap.
     #[arg(long)]
     allow_gaps: bool,
 }

@@ -110,7 +110,7 @@ pub struct MappingOptions {
     /// The identity for S3 stores that have no keys. Without this option they are refused.
     #[arg(long, value_name = "IDENTITY", help_heading = MAPPING)]
     blank_keys: Option<BlankKeys>,
-    /// Hands the users to the `[[directory]]` of this name, which then checks their logins. '' says that none does.
+    /// The name of the `[[directory]]` that checks the imported users' logins. Pass '' if no directory checks them.
     #[arg(long, value_name = "NAME", help_heading = MAPPING)]
     checked_by: Option<String>,
     /// The order in which SFTPGo's database returns a member's groups: name for SQLite, listed for bolt, or id.
@@ -119,10 +119,11 @@ pub struct MappingOptions {
     /// What FTP's ASCII mode does for the users that the import creates. A preset gives what its server does.
     #[arg(long, value_name = "MODE", value_parser = flotilla_model::FTP_ASCII_MODES, help_heading = MAPPING)]
     ftp_ascii: Option<String>,
-    /// Accepts the loss of this event rule of SFTPGo. It is not taken over, and holds back no user.
+    /// Ignores this event rule of SFTPGo. The rule is not imported, and does not stop the import from creating users.
     #[arg(long, value_name = "NAME", help_heading = MAPPING)]
     ignore_event_rule: Vec<String>,
-    /// Gives SFTPGo's retention and monthly resets to users who are here already too. Retention removes files.
+    /// Also applies SFTPGo's retention and monthly resets to users who already exist in the cluster. Retention removes
+    /// files.
     #[arg(long, help_heading = MAPPING)]
     event_rules_for_existing: bool,
     /// Opens the portal to SFTPGo's users, as far as they could use its web client.
@@ -168,7 +169,7 @@ pub struct PlanOptions {
     /// Overwrites manual changes to this user, group:NAME or folder:NAME with the source's data. * selects all.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     overwrite: Vec<String>,
-    /// Accepts this user's new created_at, because its row is the same user as before. * selects all.
+    /// Treats this user's row as the same person, although its created_at has changed. * selects all.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     same_user: Vec<String>,
 }

@@ -54,8 +54,8 @@ pub struct RoleFields {
     /// Ceiling for the sum of the users' total transfer quotas, in bytes or with a unit: 1TiB; 0 = none.
     #[arg(long, value_parser = crate::values::size)]
     total_transfer_size: Option<u64>,
-    /// Parts of the portal that the role's admins may grant to its users: some of files,links,password,keys,codes, or
-    /// all. "" withdraws this, and users keep what they have.
+    /// Portal rights that the role's admins may grant to its users: some of files,links,password,keys,codes, or all. ""
+    /// withdraws this, and users keep what they have.
     #[arg(long, value_name = "RIGHTS", value_delimiter = ',')]
     may_grant_portal: Option<Vec<String>>,
 }

@@ -13,7 +13,7 @@ use crate::output::Output;
 #[command(group(ArgGroup::new("task").args(["password", "codes", "cancel"]).required(true).multiple(true)))]
 pub struct SetupArgs {
     username: String,
-    /// The user must change its password. Until then, that password opens nothing else. Keys keep working.
+    /// The user must change its password. Until then, that password works for nothing else. Keys keep working.
     #[arg(long)]
     password: bool,
     /// The user must set up one-time codes.
@@ -22,7 +22,7 @@ pub struct SetupArgs {
     /// The time that the user has, up to 30d. Afterwards only an admin can let it in.
     #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = parse_hours)]
     within: u32,
-    /// Withdraws the demand.
+    /// Cancels the required setup.
     #[arg(long, conflicts_with_all = ["password", "codes", "within"])]
     cancel: bool,
 }

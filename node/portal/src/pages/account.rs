@@ -67,13 +67,13 @@ pub(crate) async fn show(call: &Call) -> Outcome {
     };
     let codes = if is_enrolled { "Each login here needs a code from your app." } else { "You have not set up codes." };
     let content = html! { div.stack.account {
-        (ui::heading("Account", ui::text(&user.username), ""))
+        (ui::heading("Profile", ui::text(&user.username), ""))
         (ui::card("Password", button(PortalRight::Password, "password", "Change"), html! { p.pad.soft { (password) } }))
         (ui::card("Keys for SFTP", button(PortalRight::Keys, "add-key", "Add a key"), keys))
         (ui::card("One-time codes", button(PortalRight::Codes, "codes", if is_enrolled { "Replace" } else { "Set up" }),
             html! { p.pad.soft { (codes) } }))
     } };
-    Ok(framed(call, &holder, "Account", content))
+    Ok(framed(call, &holder, "Profile", content))
 }
 
 fn question(call: &Call, holder: &Holder, values: &Fields, failure: Option<&Failure>) -> Response {

@@ -39,7 +39,7 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
             div.intro {
                 div {
                     h1 #title { (ui::text(&title)) } p.soft {
-                        "You need no account. The link ends " (ui::time(spec.expires.0)) "."
+                        "You do not need to log in. The link ends " (ui::time(spec.expires.0)) "."
                     }
                 }
                 @if !spec.message.is_empty() {

@@ -16,7 +16,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     let links = links::with_obstacles(call, &holder).await?;
     let has_files = holder.user.rules.portal_allows(PortalRight::Files);
     let content = html! {
-        (ui::heading("Links", "Guests fetch or drop files through them, without an account.", ""))
+        (ui::heading("Links", "Guests fetch or drop files through them, without logging in.", ""))
         section.card.receipts aria-label="Links" {
             ul.list { @for (link, obstacle) in &links { (row(call, &holder.user, link, obstacle.as_deref())) } }
             @if links.is_empty() {

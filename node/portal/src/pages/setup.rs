@@ -34,7 +34,7 @@ pub(crate) async fn finish(call: &Call) -> Outcome {
         (true, false) => "Log in with the new password.",
         (false, _) => "Log in with the app's next code.",
     };
-    Ok(done(call, &format!("Your account is set up. {advice}"), "/login"))
+    Ok(done(call, &format!("Your login is set up. {advice}"), "/login"))
 }
 
 async fn store(call: &Call, holder: &Holder, setup: &Setup, form: &Fields) -> Outcome<()> {
@@ -55,7 +55,7 @@ async fn store(call: &Call, holder: &Holder, setup: &Setup, form: &Fields) -> Ou
 fn page(call: &Call, holder: &Holder, setup: &Setup, values: &Fields, failure: Option<&Failure>) -> Response {
     let content = html! {
         form.card.narrow.form method="post" {
-            h1 { "Set up your account" }
+            h1 { "Set up your login" }
             p.soft { "Before you go on, " (setup.task()) "." }
             (problem(failure)) (csrf(call))
             @if setup.needs_password { (new_password_fields()) }
@@ -66,5 +66,5 @@ fn page(call: &Call, holder: &Holder, setup: &Setup, values: &Fields, failure: O
             }
         }
     };
-    with_status(failure, bare(call, "Set up your account", "", content))
+    with_status(failure, bare(call, "Set up your login", "", content))
 }

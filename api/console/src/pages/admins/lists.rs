@@ -60,7 +60,7 @@ fn paged(cx: &Context, list: &str, found: usize, rows: Markup, empty: Markup) ->
 fn admins_card(cx: &Context, admins: &[Arc<Admin>]) -> Markup {
     let rows = html! { @for admin in admins.iter().take(ROWS) { (admin_row(cx, admin)) } };
     let columns = [("Name", ""), ("State", ""), ("Permissions", "wide"), ("Role", "wide"), ("", "")];
-    ui::card("Accounts", "", paged(cx, "admins", admins.len(), ui::table("Accounts", &columns, rows), html! {}))
+    ui::card("Admins", "", paged(cx, "admins", admins.len(), ui::table("Admins", &columns, rows), html! {}))
 }
 
 fn admin_row(cx: &Context, admin: &Admin) -> Markup {

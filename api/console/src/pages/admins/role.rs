@@ -17,7 +17,7 @@ use crate::ui::{self, Form, Tone};
 
 pub const PURPOSE: &str = "An admin with a role sees only the users of that role.";
 const PORTAL: &str = "may_grant_portal";
-const PORTAL_LABEL: &str = "Parts of the portal that its admins may grant";
+const PORTAL_LABEL: &str = "Portal rights that its admins may grant";
 const CEILINGS: [(&str, &str); 3] = [
     ("total_quota_size", "Ceiling for space"),
     ("total_sessions", "Ceiling for sessions"),
@@ -55,7 +55,7 @@ fn portal_fields(form: &Form<'_>) -> Markup {
             legend { (PORTAL_LABEL) }
             @for right in PORTAL_WORDS { (form.checkbox(PORTAL, right, right)) }
         }
-        small { "Users keep their rights when you withdraw a part." }
+        small { "If you withdraw a right here, users who already have it keep it." }
     }
 }
 

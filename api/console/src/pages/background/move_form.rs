@@ -64,7 +64,7 @@ fn question(input: &MoveInput, usage: Option<Quota>) -> Question {
         }
         p {
             "After the copy, the user's sessions get " b { (input.grace_seconds.unwrap_or(GRACE_SECONDS)) " s" }
-            " to end. Then they are cut, and logins are refused during the switch. "
+            " to end. Flotilla then ends them, and logins are refused during the switch. "
             @if input.keep_files { "The old files stay." } @else { "The old files are then removed." }
         }
     };

@@ -14,7 +14,7 @@ use crate::reply::Outcome;
 use crate::ui::{self, Icon};
 
 const CURSOR: &str = "uploads_after";
-const COLUMNS: &[(&str, &str)] = &[("User", ""), ("File", ""), ("Kept", "n wide"), ("Last written", "wide"), ("", "")];
+const COLUMNS: &[(&str, &str)] = &[("User", ""), ("File", ""), ("Size", "n wide"), ("Last written", "wide"), ("", "")];
 
 pub async fn list(cx: &Context) -> Content {
     let page = PageRequest { after: cx.query(CURSOR).to_owned(), limit: ROWS + 1, ..PageRequest::default() };
@@ -55,7 +55,7 @@ pub async fn remove(cx: Arc<Context>) -> Outcome {
         return Ok(cx.ask(Question {
             title: format!("Remove this upload of {name}?"),
             consequences: html! {
-                p { "This deletes the " b { (ui::text(kept)) } " kept of " (ui::code(file)) "." }
+                p { "This deletes the " b { (ui::text(kept)) } " received so far of " (ui::code(file)) "." }
                 p { "The client must then send the whole file again. Stored files stay." }
             },
             command: ["upload", "remove", name, id].map(String::from).into(),

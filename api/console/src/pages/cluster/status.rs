@@ -92,7 +92,7 @@ impl Status {
         }
         if self.activity.nodes.iter().any(|node| !node.unreachable_peers.is_empty()) {
             let detail = "Some nodes cannot reach each other. One failure can stop the service.";
-            return (Tone::Warn, "Serving with a broken link".into(), detail.into());
+            return (Tone::Warn, "Serving with a network fault".into(), detail.into());
         }
         let spare = self.count(|node| self.is_working_voter(node)).saturating_sub(self.majority()).min(up - 1);
         let detail = match spare {

@@ -39,7 +39,7 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
             }
             @if number(event, "resumed_at") > 0 {
                 "It resumed after " (size::display(number(event, "resumed_at")))
-                ", which had been kept for " (number(event, "part_age_seconds")) " s. "
+                ", which had been stored for " (number(event, "part_age_seconds")) " s. "
             }
             @if let Some(path) = event.details.get("sent_as") { "The guest sent it as " (ui::code(path)) ". " }
             @if let Some(origin) = origin(event) { (origin) ". " }

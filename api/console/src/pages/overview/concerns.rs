@@ -215,7 +215,7 @@ fn nodes(nodes: &[NodeActivity]) -> Vec<Concern> {
         ("Nodes without a report", nodes.iter().filter_map(without_report).collect()),
         ("Nodes that do not serve", nodes.iter().filter_map(not_serving).collect()),
         ("Storages that take no upload", nodes.iter().flat_map(upload_problems).collect()),
-        ("Broken links between nodes", nodes.iter().flat_map(|node| broken_links(node, nodes)).collect()),
+        ("Network faults between nodes", nodes.iter().flat_map(|node| broken_links(node, nodes)).collect()),
         ("Missing mount options", nodes.iter().flat_map(mount_flaws).collect()),
         ("Full disks", storages.chain(disks).collect()),
         ("Expiring certificates", certificates.collect()),

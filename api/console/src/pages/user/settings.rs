@@ -75,7 +75,7 @@ pub fn home(cx: &Context, user: &User, values: &InForce<'_>, usage: &Usage, last
             (values.limits())
             dt { "Last upload" } dd { (time_or(last.last_upload, "None recorded")) }
             @if usage.kept.0 > 0 {
-                dt { "Kept" }
+                dt { "Unfinished" }
                 dd { a href=(ui::url("/background", &[])) { (ui::plural(usage.kept.0, "interrupted upload")) } }
             }
         }

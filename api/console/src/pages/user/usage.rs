@@ -132,7 +132,7 @@ pub fn space(stored: Option<u64>, reserved: u64, kept: u64, limit: u64) -> Marku
             @if limit == 0 { "No quota" }
             @else if reserved > 0 { "Up to " (size::display(reserved)) " arriving" }
             @else { (size::display(limit.saturating_sub(bytes))) " free" }
-            @if kept > 0 { ", " (size::display(kept)) " kept for resuming" }
+            @if kept > 0 { ", " (size::display(kept)) " in interrupted uploads" }
         }
     }
 }

@@ -119,7 +119,7 @@ impl SettingsForm<'_> {
             ("resumable", "Resumable: a retry can continue"),
             ("direct", "Direct: visible at once"),
         ];
-        let hint = "Choose Whole for scheduled jobs. With Direct, readers can take half files.";
+        let hint = "Choose Whole for scheduled jobs. With Direct, readers can see incomplete files.";
         html! { div.columns { (self.choice("upload_mode", hint, &modes)) } }
     }
 
@@ -133,7 +133,7 @@ impl SettingsForm<'_> {
         ];
         html! { div.columns {
             (self.choice("ftp_security", "", &[("", "As the listener says"), ("yes", "Required")]))
-            (self.choice("ftp_upload_end", "With any end, a killed client stores a part. .NET needs it.", &ends))
+            (self.choice("ftp_upload_end", "Any end suits .NET, but can store incomplete files.", &ends))
             (self.choice("ftp_ascii", "", &modes))
             (self.field("ftp_data_addresses", "Ranges, for a client behind a NAT pool.").placeholder("None").textarea(2))
         } }
@@ -143,9 +143,9 @@ impl SettingsForm<'_> {
         let rights = [
             ("", "As a group says, or no access"),
             ("files", "Files"),
-            ("password,keys,codes", "Only the own account"),
-            ("files,password,keys,codes", "Files and the own account"),
-            ("files,links,password,keys,codes", "Files, the own account, and links for guests"),
+            ("password,keys,codes", "Only the user's profile"),
+            ("files,password,keys,codes", "Files and the user's profile"),
+            ("files,links,password,keys,codes", "Files, the user's profile, and links for guests"),
             ("files,links,password,keys,codes,guests-anywhere", "All that, and guests from any address"),
         ];
         html! { div.columns {

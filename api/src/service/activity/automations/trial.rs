@@ -44,7 +44,7 @@ pub struct TestRequest {
     pub from_time: u64,
     /// Says whether this one event matches, and which filter it fails.
     pub event: u64,
-    /// Sends a trial notice. This needs `manage_automations`.
+    /// Sends a test notice. This needs `manage_automations`.
     pub send: bool,
 }
 
@@ -297,7 +297,7 @@ impl Service {
         if sent.is_empty() {
             return Err(ApiError::field("send", "the automation has no receiver and no fixed address"));
         }
-        Ok(Trial::default().end(format!("a trial notice was taken for {}", sent.join(", "))))
+        Ok(Trial::default().end(format!("a test notice was accepted for {}", sent.join(", "))))
     }
 }
 
