@@ -35,7 +35,7 @@ def check(user, folder="/"):
 def test_a_member_has_its_groups_mode_unless_it_has_its_own(user_with, create):
     group = create("groups", user_settings={"filters": DIRECT})
     user = user_with(groups=[{"name": group, "type": 2}])
-    assert any("half files" in warning for warning in user.warnings)
+    assert any("incomplete files" in warning for warning in user.warnings)
     assert group in check(user)[0]
 
     with begin(user, "inherited"):

@@ -55,7 +55,7 @@ impl Output {
         notes.extend(result.warnings.iter().map(|warning| format!("warning: {warning}")));
         for node in &result.unconfirmed_nodes {
             notes.push(format!(
-                "node {node} has not confirmed the cut of its sessions: it stops acknowledging their requests \
+                "node {node} has not confirmed the end of its sessions: it stops acknowledging their requests \
                  within one lease, 6 s"
             ));
         }

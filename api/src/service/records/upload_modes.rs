@@ -11,7 +11,8 @@ use crate::error::ApiError;
 use crate::service::Service;
 use crate::service::request::request_context;
 
-const HALF_FILES: &str = "upload_mode: with direct, readers can take half files, and an interrupted upload leaves one";
+const HALF_FILES: &str =
+    "upload_mode: with direct, readers can see incomplete files, and an interrupted upload leaves one";
 
 impl Service {
     /// Like [`Self::check_direct_uploads`], for a change of a user that is about to be proposed.

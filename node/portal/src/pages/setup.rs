@@ -23,7 +23,7 @@ pub(crate) async fn finish(call: &Call) -> Outcome {
     let form = call.form().await?;
     let (holder, setup) = call.visitor_in_setup().await?;
     call.check_csrf(form.get(CSRF))?;
-    let setup = setup.ok_or_else(|| Failure::forbidden("your account needs no setup, so nothing was changed"))?;
+    let setup = setup.ok_or_else(|| Failure::forbidden("your login needs no setup, so nothing was changed"))?;
 
     if let Err(failure) = store(call, &holder, &setup, &form).await {
         return Ok(page(call, &holder, &setup, &form, Some(&failure)));

@@ -300,7 +300,8 @@ impl Upload {
             size = end;
         }
         require(self.total.is_none_or(|total| size == total), "the body is incomplete")?;
-        let sha256 = file.checksum().ok_or(Unfinished::Wrong("the kept part has changed: upload the whole file"))?;
+        let sha256 =
+            file.checksum().ok_or(Unfinished::Wrong("the earlier bytes have changed: upload the whole file"))?;
         if !digests.hold(&sha256) {
             return Err(Unfinished::Wrong(digests::MISMATCH));
         }

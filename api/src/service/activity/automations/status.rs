@@ -76,7 +76,7 @@ pub(super) fn outcome(Notice { at_ms, outcome, report, .. }: Notice) -> v1::Auto
 
 pub(super) fn warn_of_dropped(state: &State, row: &Automation) {
     if let count @ 1.. = state.job_count(&row.id(), JobState::Pending) {
-        request_context::warn(format!("its owed jobs are dropped: {count}"));
+        request_context::warn(format!("its pending jobs are dropped: {count}"));
     }
 }
 
