@@ -28,6 +28,7 @@ use crate::{Size, turns};
 /// The peer to which all ratios refer.
 const REFERENCE: &str = "OpenSSH";
 const PEERS: [&str; 4] = [REFERENCE, "ProFTPD", "rclone", "SFTPGo"];
+const NODES: usize = 3;
 /// The time that a new server gets to return the memory of its start.
 const REST: Duration = Duration::from_secs(2);
 
@@ -80,10 +81,17 @@ pub async fn run(options: &Options, size: &Size, wants: impl Fn(&str) -> bool) -
 }
 
 async fn start_servers(options: &Options, setting: Setting, key: &Key) -> Result<Vec<Server>> {
-    let mut servers = vec![Server::flotilla("Flotilla", &flotilla_jepsen::lab::binary()?, setting, key).await?];
-    if let Some(binary) = &options.baseline {
-        servers.push(Server::flotilla("baseline", binary, setting, key).await?);
+    let binary = flotilla_jepsen::lab::binary()?;
+    let mut servers = vec![Server::flotilla("Flotilla", &binary, NODES, setting, key).await?];
+    if let Some(baseline) = &options.baseline {
+        servers.push(Server::flotilla("baseline", baseline, NODES, setting, key).await?);
     }
+
+    // SFTPGo runs as one node, so its fair rival is one node too.
+    if setting == Setting::Tmpfs && options.wants_peer("SFTPGo") {
+        servers.push(Server::flotilla("Flotilla, one node", &binary, 1, setting, key).await?);
+    }
+
     let peers = PEERS.into_iter().filter(|name| setting == Setting::Tmpfs || *name == REFERENCE);
     for name in peers.filter(|name| options.wants_peer(name)) {
         match Server::peer(name, setting, key).await {

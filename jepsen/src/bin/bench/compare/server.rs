@@ -21,7 +21,6 @@ use crate::peer::Peer;
 use crate::usage::{cpu_seconds, largest_mib, thread_cpu_seconds};
 
 const USER: &str = "bench";
-const NODES: usize = 3;
 /// The time for which CPU time still counts after the work, while sessions are closed and events are replicated.
 const SETTLE: Duration = Duration::from_millis(500);
 
@@ -44,22 +43,22 @@ enum Program {
 }
 
 impl Server {
-    /// Starts three nodes with the default settings.
-    pub async fn flotilla(title: &str, binary: &Path, setting: Setting, key: &Key) -> Result<Server> {
+    /// Starts a cluster with the default settings.
+    pub async fn flotilla(title: &str, binary: &Path, nodes: usize, setting: Setting, key: &Key) -> Result<Server> {
         let (ports, mut relays, mut routes) = (Ports::claim()?, Relays::default(), String::new());
         if let (Setting::DistantNodes, Some(round_trip_ms)) = (setting, setting.round_trip_ms()) {
-            for node in 1..=NODES {
+            for node in 1..=nodes {
                 let relay = relays.add(port(ports.offset, Plane::Peers, node), round_trip_ms).await?;
                 routes += &format!("peers.routes.{node} = '127.0.0.1:{relay}'\n");
             }
         }
-        let plan = Lab::plan(NODES).binary(binary).under(&setting.parent()).on(ports, Vec::new());
+        let plan = Lab::plan(nodes).binary(binary).under(&setting.parent()).on(ports, Vec::new());
         let share = setting.share().await?;
         let plan = if let Some(share) = &share { plan.files_in(&share.path()) } else { plan };
         let lab = plan.configure_all(&routes).start().await?;
         key.create_user(&lab.rest(1)?, USER).await?;
         let files = share.as_ref().map_or_else(|| lab.files(), Share::stored);
-        let (home, ports) = (files.join(USER), (1..=NODES).map(|node| lab.sftp_port(node)).collect());
+        let (home, ports) = (files.join(USER), (1..=nodes).map(|node| lab.sftp_port(node)).collect());
         let program = Program::Flotilla { lab: lab.into(), _relays: relays };
         Server { title: title.into(), setting, user: USER.into(), key: key.clone(), home, ports, program, share }
             .warm()
