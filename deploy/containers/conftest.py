@@ -11,12 +11,13 @@ pytest.register_assert_rewrite("steps")
 
 @pytest.fixture(scope="session")
 def tree(tmp_path_factory):
-    """A source tree with only `deploy`, because the manual's commands write keys and backups into it."""
+    """A source tree with only `deploy` and the licence, because the manual's commands write keys and backups into it."""
     assert os.getppid() == 1 and "CONTAINERS_STORAGE_CONF" in os.environ, "use run.sh: the tests erase all containers"
 
     root = tmp_path_factory.mktemp("tree")
     shutil.copytree(REPOSITORY / "deploy", root / "deploy")
     shutil.copy(REPOSITORY / ".dockerignore", root)
+    shutil.copy(REPOSITORY / "LICENSE", root)
     shell(manual("The image")[0], root)
     return root
 

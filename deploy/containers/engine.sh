@@ -57,6 +57,7 @@ make_stand_ins() {
   # The program is copied through several layers, and its symbols are most of its size.
   mkdir "$work/context"
   strip -o "$work/context/flotilla" "$program"
+  cp "$work/THIRD-PARTY.txt" "$work/context"
 
   local image
   for image in rust haproxy; do

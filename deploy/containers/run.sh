@@ -76,6 +76,9 @@ trap clean_up EXIT
 install_tools
 [ -d "$base" ] || make_base
 
+# The notices need the libraries' sources, which the stand-in for Rust's image lacks.
+python3 "$here/../release/notices.py" >"$work/THIRD-PARTY.txt"
+
 # The empty environment keeps the caller's proxies and Docker settings out.
 cd "$here"
 env -i HOME="$work" PATH="$here/bin:$programs/bin:/usr/sbin:/usr/bin:/sbin:/bin" \

@@ -33,6 +33,13 @@ def test_a_new_container_has_the_users_files_and_host_key_of_the_old_one():
     shell("cmp key.pub copy")
 
 
+def test_the_image_has_its_licence_and_those_of_its_libraries():
+    read = "docker run --rm --entrypoint cat flotilla:latest /usr/share/doc/flotilla"
+
+    assert "Apache License" in shell(f"{read}/LICENSE")
+    assert "\nrussh " in shell(f"{read}/THIRD-PARTY.txt")
+
+
 def test_background_jobs_of_hooks_leave_no_zombies(node):
     uploads_leave_no_zombies("flotilla")
 
