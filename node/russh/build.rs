@@ -1,7 +1,10 @@
 //! Copies the published source of russh to `OUT_DIR`, and applies our changes to the copy.
 //!
-//! Each change names the client that needs it. Remove a change once a release of russh has it, and remove this crate
-//! with the last one. No change may touch key exchange, ciphers or packet framing.
+//! Each change names the client that needs it, what russh must do before the change can go, and the test that then
+//! shows it. After an update of russh, remove such a change and run that test as root, with
+//! `make test-clients ARGS='-k TEST'`. Remove this crate with the last change.
+//!
+//! No change may touch key exchange, ciphers or packet framing.
 
 mod changes {
     pub mod compression;

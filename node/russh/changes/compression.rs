@@ -11,11 +11,15 @@
 use crate::Edit;
 
 pub const EDITS: &[Edit] = &[
+    // This edit can go once russh compresses at level 2 or higher, or lets a server set the level. Test in
+    // `jepsen/clients/test_packets.py`: `test_a_compressed_packet_stays_within_the_size_that_every_client_takes`.
     Edit {
         file: "compression.rs",
         find: "flate2::Compress::new(flate2::Compression::fast(), true)",
         with: "flate2::Compress::new(flate2::Compression::new(2), true)",
     },
+    // The next three edits can go once russh compresses what `Handler::auth_succeeded` sends. Test in
+    // `jepsen/clients/test_algorithms.py`: `test_a_client_with_compression_reads_why_it_is_refused`.
     Edit {
         file: "server/encrypted.rs",
         find: "handler.auth_succeeded(self).await?;",
@@ -47,6 +51,10 @@ pub const EDITS: &[Edit] = &[
 
 $0",
     },
+    // russh's `CommonSession::newkeys` compresses with `client_compression`, which is right only for a client. This
+    // edit can go once a server compresses with `server_compression` there, and decompresses with the other method.
+    // `test_compression_outlasts_new_key_exchanges_and_can_be_turned_off` uses one method in both directions, so it
+    // cannot show that. First add a case to `jepsen/clients/test_algorithms.py` that compresses only one direction.
     Edit {
         file: "server/mod.rs",
         find: "enc.last_rekey = Instant::now();",

@@ -2,6 +2,15 @@
 //! PuTTY's Ed448 keys and certificates with unsorted extensions.
 //!
 //! The handler also learns of keys that are declined without being offered to it, so that it can tell the operator.
+//!
+//! The edit of the arm `e => Err(…)` can go once russh answers every error in parsing a key with USERAUTH_FAILURE. It
+//! does so for only four kinds of error, and ends the connection for the others. Test in `jepsen/clients/test_keys.py`:
+//! `test_a_key_of_an_unknown_type_does_not_end_the_login`.
+//!
+//! The other edits can go once `server::Handler` has a callback with the user and the reason for each such key, and for
+//! an expired certificate. `node/ssh/src/handler.rs` does not compile without that callback. No test shows that russh
+//! calls it: `test_a_certificate_must_meet_all_its_terms` in `jepsen/logins/test_login_certificates.py` seeks words
+//! that the refusal of the bare key has too. First make that test seek "the certificate is expired".
 
 use crate::Edit;
 

@@ -1,4 +1,9 @@
 //! Lets the handler send and answer global requests of any name. OpenSSH's `UpdateHostKeys` consists of two.
+//!
+//! These edits can go once russh's server can do three things: send a global request of any name, as its client can
+//! with `send_global_request`; answer an unknown request with data; and show the handler the session's identifier.
+//! `node/ssh/src/handler/host_keys.rs` must then use those calls. Test in `jepsen/clients/test_host_keys.py`:
+//! `test_openssh_learns_the_next_keys_and_forgets_the_retired_ones`.
 
 use crate::Edit;
 

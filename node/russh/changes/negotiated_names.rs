@@ -1,4 +1,8 @@
 //! Tells the handler which algorithms the first key exchange has chosen. Sessions record them for every client.
+//!
+//! These edits can go once `server::Handler` gets the negotiated `Names`, as `client::Handler::kex_done` does.
+//! `node/ssh/src/handler.rs` must then use that callback. Test in `jepsen/clients/test_algorithms.py`:
+//! `test_a_session_shows_its_algorithms`.
 
 use crate::Edit;
 

@@ -1,6 +1,9 @@
 //! Answers a repeated request for `ssh-userauth`, as OpenSSH does. paramiko sends one before each login attempt.
 //!
 //! The login's state stays, so attempts still count. The byte budget of a login bounds the repeats.
+//!
+//! This edit can go once russh answers SERVICE_REQUEST in the state `WaitingAuthRequest`, and keeps the login's state.
+//! Test in `jepsen/clients/test_keys.py`: `test_paramiko_gets_a_second_try_on_one_connection`.
 
 use crate::Edit;
 

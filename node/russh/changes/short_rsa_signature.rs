@@ -1,4 +1,7 @@
 //! Pads an RSA signature to the length of the modulus, as OpenSSH does. PuTTY leaves out leading zero bytes.
+//!
+//! This edit can go once russh, or the crate `ssh-key` below it, verifies an RSA signature that is shorter than the
+//! modulus. Test in `jepsen/clients/test_keys.py`: `test_putty_logs_in_although_its_rsa_signature_is_short`.
 
 use crate::Edit;
 

@@ -1,5 +1,9 @@
 //! Answers an unknown message with UNIMPLEMENTED (RFC 4253, section 11.4). A client that probes for a feature waits for
 //! that answer.
+//!
+//! This edit can go once russh's server sends UNIMPLEMENTED, with the packet's sequence number, for each message that
+//! it does not know. Test in `jepsen/clients/test_packets.py`:
+//! `test_an_unknown_message_is_answered_with_its_number_and_the_session_goes_on`.
 
 use crate::Edit;
 
