@@ -1,4 +1,5 @@
-# `verify` changes no files, and `fix` does. CI calls the same targets, but it lints while it compiles.
+# `make help` lists the targets. `verify` changes no files, and `fix` does.
+# The gate, .ci/run, calls the same targets, but it lints while it compiles.
 SHELL := /bin/bash
 CARGO ?= cargo
 
@@ -60,8 +61,17 @@ fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## install the other suites' tools and servers, through sudo if needed: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, Net::SFTP, phpseclib, wget, unzip, nginx, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, ShellCheck, Checkstyle, nftables, faketime, memcached, OpenLDAP, PostgreSQL, MariaDB, python3-venv, cargo-nextest
-	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs fusermount3:fuse3 psftp:putty-tools curl:curl php:php-cli /usr/share/php/phpseclib3/autoload.php:php-phpseclib3 haproxy:haproxy /usr/sbin/nginx:nginx-light wget:wget unzip:unzip faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace shellcheck:shellcheck checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
+# Each entry is a program or a file, and the Debian package that provides it.
+TEST_NEEDS = sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp \
+  sshfs:sshfs fusermount3:fuse3 psftp:putty-tools curl:curl php:php-cli \
+  /usr/share/php/phpseclib3/autoload.php:php-phpseclib3 haproxy:haproxy /usr/sbin/nginx:nginx-light wget:wget \
+  unzip:unzip faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata \
+  memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace shellcheck:shellcheck \
+  checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' \
+  /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core
+# The tests themselves install their Python packages from PyPI into the target folder.
+test-needs:      ## install the other suites' clients, servers and tools, through sudo if needed; TEST_NEEDS lists most of them
+	@need=(); for pair in $(TEST_NEEDS); do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -e $$tool ] || need+=($${pair##*:}); done; \
 	ruby -rnet/sftp -red25519 -rbcrypt_pbkdf -e '' 2>/dev/null || need+=(ruby-net-sftp ruby-ed25519 ruby-bcrypt-pbkdf); \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
@@ -80,12 +90,12 @@ SLOW = (package(flotilla-jepsen) & kind(test) & not test(/^(checkers|clients|dem
   | test(=transfer::sixty_four_mebibytes_pass_with_every_cipher) \
   | test(=stored::what_is_verified_lets_the_password_in_and_not_the_hash) \
   | (package(flotilla-check) & not test(=escrow::every_variant_is_caught))
-# `make test-slow` leaves the largest searches to `make test-long`. Together they take two minutes on two slow cores.
+# `make test-slow` leaves the largest searches to `make test-long`.
 LARGE_MODELS = package(flotilla-check) & ( \
   test(/^credits::(every_variant_is_caught|links_that_are_seen_late)/) \
   | test(/^escrow::(of_two_that_do_not_fit|of_three_of_which|waits_that_end|an_upload_that_is_refused|a_write_while_an_ask)/) \
   | test(/^lease::renewals_under_two_and_three_leaders/))
-# It also leaves the power cuts on the second log store, and the generators of OpenAPI clients.
+# It also leaves the power failures on the second log store, and the generators of OpenAPI clients.
 LONG_TESTS = test(/^(power::enumerate::no_cut_at_any_point_of_a_short_life_on_redb|openapi::clients_that_generators_make)/)
 # `make test` reuses the build of `make dev`. The other suites need the optimised profile `test`, so the gate sets that.
 TEST_PROFILE ?= dev
@@ -162,7 +172,7 @@ gate-pytest:
 test-gate:       ## the gate's own scripts, and the inputs that .ci/suites lists (root)
 	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; venv pytest; "$$TOOLS/pytest/bin/pytest" --quiet -p no:cacheprovider --timeout 120 .ci/gate
 
-test-boot: test-programs ## the package under systemd on three small machines, whose storage and power are cut (root on Debian; some 90 s)
+test-boot: test-programs ## the package under systemd on three small machines, which lose their storage and power (root on Debian; some 90 s)
 	deploy/boot.sh install
 	.ci/twice boot deploy/boot.sh $(TARGET)/debug/flotilla
 
@@ -193,10 +203,10 @@ lint-java:
 test-ftp: test-needs lint-java test-programs ## FTP and FTPS with curl, lftp and ftplib (a minute)
 	jepsen/pytest.sh ftp $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
-test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and kills, compared with OpenSSH and vsftpd (under two minutes)
+test-uploads: test-needs test-programs ## seeded sequences of uploads, interruptions and kills, compared with OpenSSH and vsftpd (under two minutes)
 	jepsen/pytest.sh uploads $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
-test-jobs: test-needs test-programs ## partners' jobs with real programs and faults, judged by exit codes and files, beside sshd (two minutes)
+test-jobs: test-needs test-programs ## partners' jobs with real programs and faults, checked by exit codes and files, beside sshd (two minutes)
 	jepsen/pytest.sh jobs $(TARGET)/debug/flotilla $(TARGET)/tmp -m 'not long' --numprocesses 2 --dist worksteal $(ARGS)
 
 # The upgrade begins with this commit, which is release 0.3.0. RELEASED_BIN names a program that is already built.
@@ -267,10 +277,10 @@ jepsen-smoke: test-programs ## the gate's fault run of some two minutes: three n
 	.ci/twice jepsen-smoke jepsen/scripts/smoke.sh $(TARGET)/debug/flotilla-jepsen $(OUT) --seed $(SEED) $(ARGS)
 
 # Run test-long before a release, or after changes to sessions, quotas, storage or consensus. It tries new seeds,
-# whereas CI uses fixed ones.
+# whereas the gate uses fixed ones. TESTING.md lists what it adds.
 LONG ?= 600
 NEW_SEED := $(shell date +%s)
-test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the largest models, the stores' faults, the manual's procedures, Firefox, then the simulation and a run with all faults for LONG seconds each
+test-long:       ## the long tests with a new seed (or NEW_SEED=n); the simulation and a fault run take LONG seconds each
 	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
 	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
 	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
