@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from scenarios import Scenario
 
 WRONG_SUCCESS = "wrong success"
-HALF_FILE = "half file"
+HALF_FILE = "incomplete file"
 # The programs' writes end at multiples of this, so overlapping appends tear no record.
 RECORD_BYTES = 16
 

@@ -35,7 +35,8 @@ def assert_only_known_faults(label, site, seeds, threads=THREADS):
     outcomes = play_all(site, [scenario_of(seed) for seed in seeds], threads)
 
     counts = Counter(kind for one in outcomes for kind, _ in one.faults())
-    print(f"{label}: {len(outcomes)} jobs, {counts[WRONG_SUCCESS]} wrong successes, {counts[HALF_FILE]} half files")
+    faults = f"{counts[WRONG_SUCCESS]} wrong successes, {counts[HALF_FILE]} incomplete files"
+    print(f"{label}: {len(outcomes)} jobs, {faults}")
     for row, count in Counter(known.row() for one in outcomes for known in explanations(one) if known).items():
         print(f"{count:5} {row}")
     assert_none(one for one in outcomes if None in explanations(one) or is_stuck(one))

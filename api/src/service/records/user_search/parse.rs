@@ -1,4 +1,4 @@
-//! Parses a filter line, such as `acme role:partners quota>90 disabled`. `docs/users.md` lists the terms.
+//! Parses a filter line, such as `acme role:partners quota>90 disabled`. `user list --help` lists the terms.
 
 use std::mem::discriminant;
 use std::ops::Bound::{Excluded, Included, Unbounded};
