@@ -1,4 +1,4 @@
-"""Automations under load. With `-s` the tests print the figures of docs/figures.md."""
+"""Automations under load. With `-s` the tests print their rates."""
 
 import statistics
 import time
