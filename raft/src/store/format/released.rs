@@ -42,6 +42,11 @@ async fn the_data_folders_of_the_second_release_open() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn the_data_folders_of_the_third_release_open() -> anyhow::Result<()> {
+    opens_whole(unpacked("level-10.tar.gz")).await
+}
+
+#[tokio::test]
 async fn the_data_folders_of_version_0_2_0_open() -> anyhow::Result<()> {
     opens_whole(unpacked("level-13.tar.gz")).await
 }
@@ -49,6 +54,11 @@ async fn the_data_folders_of_version_0_2_0_open() -> anyhow::Result<()> {
 #[tokio::test]
 async fn the_data_folders_of_version_0_3_0_open() -> anyhow::Result<()> {
     opens_whole(unpacked("level-14.tar.gz")).await
+}
+
+#[tokio::test]
+async fn the_data_folders_of_version_0_4_0_open() -> anyhow::Result<()> {
+    opens_whole(unpacked("level-15.tar.gz")).await
 }
 
 async fn opens_whole(dir: TempDir) -> anyhow::Result<()> {
