@@ -11,7 +11,7 @@ use std::time::Duration;
 use flotilla_cluster::Lease;
 use flotilla_model::command::{AccountCommand, RecountCause, ScanBegin, ScanCommit};
 use flotilla_model::reply::{AccountOutput, AccountRefusal};
-use flotilla_model::{Account, AccountId, Amount, CommandOutput, State};
+use flotilla_model::{Account, AccountId, Amount, CommandOutput, Refusal, State};
 use flotilla_vfs::{Guard, GuardRef, NoGuard, Stopped, VfsError, VfsResult};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -326,6 +326,14 @@ impl Inner {
         let commit = ScanCommit { account: row.id, begun, found };
         let reply = self.submit_unnumbered(AccountCommand::ScanCommit(commit)).await;
         tracing::info!(account = row.id.0, bytes = found.bytes, files = found.files, ?reply, "account scanned");
+
+        // A store's scan waits for minutes, so a client that logs in as often would overtake every idle scan.
+        let is_overtaken =
+            matches!(reply, Some(Err(Refusal::Account(AccountRefusal::ScanOvertaken | AccountRefusal::InUse))));
+        let state = self.cluster.state();
+        if is_overtaken && state.account(row.id).is_some_and(|row| state.scan_is_urgent(row)) {
+            return self.scan_in_use(row.id, &lease, &guard).await;
+        }
         Ok(())
     }
 }

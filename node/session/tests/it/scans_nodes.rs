@@ -3,6 +3,7 @@
 
 mod growth;
 mod late;
+mod overtaken;
 mod replace;
 mod resume;
 

@@ -19,6 +19,7 @@ pub struct Troubles {
     pub capability: OnceLock<Capability>,
     hold: Mutex<Option<Arc<Semaphore>>>,
     publishing: Notify,
+    idle_scans: OnceLock<Semaphore>,
     /// Another node's action, run directly before the next change of a file's size.
     rival: Mutex<Option<Act>>,
     /// A callback that simulates another node. It runs directly after the next read of the storage's marker file.
@@ -33,6 +34,11 @@ impl Troubles {
         let hold = Arc::new(Semaphore::new(0));
         *self.hold.lock().unwrap() = Some(Arc::clone(&hold));
         hold
+    }
+
+    /// Makes each scan of an idle account wait for a permit of the returned semaphore before it counts.
+    pub fn hold_idle_scans(&self) -> &Semaphore {
+        self.idle_scans.get_or_init(|| Semaphore::new(0))
     }
 
     pub fn before_the_next_size(&self, act: impl FnOnce() + Send + 'static) {
@@ -94,6 +100,9 @@ impl Storage for Troubled<dyn Storage> {
         self.inner.forget(account, guard).await
     }
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
+        if let Some(permits) = self.troubles.idle_scans.get() {
+            permits.acquire().await.unwrap().forget();
+        }
         self.inner.scan(path, account, guard).await
     }
     async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
