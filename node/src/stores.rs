@@ -55,10 +55,9 @@ impl Stores {
                 restricted: Http::new(address_filter::rule(&self.section.allowed_addresses))?,
             })
         };
-        self.clients
-            .get_or_init(make)
-            .as_ref()
-            .map_err(|error| format!("endpoint: it needs the system's CA certificates: {error}"))
+        self.clients.get_or_init(make).as_ref().map_err(|error| {
+            format!("endpoint: it needs the system's CA certificates (package ca-certificates): {error}")
+        })
     }
 
     /// Opens the storages that are folders on a file system. A folder that is unavailable is not served, but is retried
