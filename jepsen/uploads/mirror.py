@@ -62,6 +62,9 @@ class Mirror:
     def name_of(self, step: Step) -> str:
         if step.verb == "symlink":
             return step.target
+        # A draft holds its name in its own session, even if another has put a symlink there (protocol rule 11.9).
+        if step.verb in ["chmod", "truncate"] and self.own_draft(step.session, step.name):
+            return step.name
         if step.verb in ["open", "stat", "get", "chmod", "truncate"]:
             return self.reference.resolve(step.name)
         return self.uploads[step.handle].name if step.handle in self.uploads else step.name
@@ -330,6 +333,9 @@ class Mirror:
             if draft.is_overtaken and self.stored.get(draft.name) == "folder":
                 self.scratch.send(Step("A", "rmdir", name=draft.name))
             self.replay(draft, self.scratch, make_folder)
+            # On S3 a key needs no folder. The new name's folder appears only with the published file.
+            if self.case.storage == "s3" and step.verb in RENAMES and step.name == draft.name:
+                self.scratch.send(Step("A", "mkdir", name=str(PurePath(step.target).parent)))
             if is_ftp(draft.session):
                 self.scratch.release(draft.opening.handle)
         return self.scratch.send(step)
@@ -343,6 +349,10 @@ class Mirror:
             if draft and draft.is_overtaken:
                 return event.answer
             return self.trial(draft, step) if draft else self.reference.send(step)
+
+        # RMDIR means the folder that another has made at the draft's name.
+        if step.verb == "rmdir" and self.stored.get(name) == "folder":
+            draft = None
 
         inner = None
         for upload in self.below(name) if step.verb == "rmdir" else []:

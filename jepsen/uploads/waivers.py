@@ -12,6 +12,8 @@ def waiver_for(event: Event, mirror: Mirror) -> str | None:
         return other_size(event, mirror)
     if "quota" in answer.reason.lower() and may_exceed_quota(step, mirror):
         return "the quota is full"
+    if "quota" in answer.reason.lower() and step.verb in ["link", *RENAMES] and may_be_lent(step.name, mirror):
+        return "a file that lends its room keeps its one name"
     if step.handle in mirror.uploads:
         return refused_on_handle(step, mirror.uploads[step.handle], mirror)
     return refused_on_path(step, mirror)
@@ -36,6 +38,11 @@ def may_exceed_quota(step: Step, mirror: Mirror) -> bool:
             needed += upload.requested_bytes + len(upload.beginning)
             needed += size_of(upload.old_content) if mirror.case.has_versions else 0
     return mirror.added_bytes + needed > mirror.case.quota_bytes
+
+
+def may_be_lent(name: str, mirror: Mirror) -> bool:
+    """Whether a replacement may have borrowed the file's room, because other nodes held the rest as grants."""
+    return bool(mirror.case.quota_bytes) and any(one.replaces and one.handles for one in mirror.at(name))
 
 
 def other_size(event: Event, mirror: Mirror) -> str | None:
@@ -127,8 +134,13 @@ def needed_earlier_refusal(upload: Upload, mirror: Mirror) -> bool:
     writes = [one for one in upload.held if one.verb == "write"]
     if is_ftp(upload.session) or not has_their_flags or upload.has("excl") or not writes or upload.held[1:] != writes:
         return False
-    if upload.has("append") and not upload.has_other_rival:
+    # A resume cannot join a file that an append has stored meanwhile. `docs/limits.md` has this known fault.
+    if upload.has("append") and not upload.has_other_rival and not upload.continues:
         return True
+
+    # The first WRITE does not notice that an empty file has been replaced. `docs/limits.md` has this known fault.
+    if upload.began_empty and mirror.case.has_versions and not upload.has("append"):
+        return False
 
     # Each look at the name costs a store a request, so only the first WRITE makes one.
     return not upload.is_overtaken_since_write and (mirror.case.storage != "s3" or len(writes) == 1)
