@@ -283,6 +283,40 @@ def test_an_edit_that_hides_a_groups_revocation_suspends_until_it_is_dropped(nod
     assert rights_here(node, ann) == rights_at_source(old, old.dump["users"][-1])
 
 
+@pytest.mark.parametrize("refused", ["group", "row"])
+@pytest.mark.parametrize("right", [("permission", "/in", "download"), ("name", "/in")])
+def test_a_groups_new_entry_gives_nothing_that_a_refused_row_denies(node, old, refused, right):
+    def denies(path, *patterns):
+        return {"path": path, "denied_patterns": list(patterns)}
+
+    staff = old.group("staff")
+    ann = old.user("ann", staff, permissions={"/": ["list"]}, filters={"file_patterns": [denies("/", "*.exe")]})
+    bob = old.user("bob", staff, permissions={"/": ["list"]}, filters={"file_patterns": [denies("/", "*.exe")]})
+    rows = old.dump["users"][-2:]
+    old.move_in()
+    assert right not in rights_here(node, ann)
+
+    if right[0] == "permission":
+        staff["user_settings"] = {"permissions": {"/in": ["list", "download"]}, "filters": {}}
+        rows[0]["permissions"]["/in"] = ["list"]
+    else:
+        staff["user_settings"] = {"filters": {"file_patterns": [denies("/in", "*.bat")]}}
+        rows[0]["filters"]["file_patterns"].append(denies("/in", "*.exe"))
+    unserved = [staff["user_settings"]] if refused == "group" else rows
+    for record in unserved:
+        record["filters"] |= HARMLESS
+
+    for _ in range(2):
+        old.plan("--apply")
+        assert right not in rights_here(node, ann)
+        assert not is_suspended(node, bob)
+
+    for record in unserved:
+        del record["filters"]["additional_emails"]
+    old.plan("--apply")
+    assert rights_here(node, ann) == rights_at_source(old, rows[0])
+
+
 @pytest.mark.parametrize("case", ["later round", "same round", "edited group"])
 def test_a_user_who_returns_keeps_no_right_that_its_group_has_lost(node, old, case):
     staff = old.group("staff", permissions={"/in": ["*"]})

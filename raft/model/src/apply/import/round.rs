@@ -79,7 +79,10 @@ impl PlannedRound {
 
         let is_due = left != own || narrowed(last.clone(), &last, row) != last;
         let narrows = is_due && self.is_safe(user, &left, row);
-        (narrows, self.check(user, if narrows { &left } else { &own }, row))
+
+        let after = if narrows { &left } else { &own };
+        let result = self.check(user, after, row).and_then(|()| self.check_new_group_entries(user, after, row));
+        (narrows, result)
     }
 
     /// Returns the result for a user whose rights at the source are unknown.
@@ -116,6 +119,27 @@ impl PlannedRound {
         let mut unapplied = self.unapplied(user, &format!("{}: it would keep a revoked right", fields.join(", ")));
         unapplied.is_recorded &= !is_new;
         Err(unapplied)
+    }
+
+    /// Fails if a group gives the user a right that only its refused row denies.
+    /// That row's new entry for a folder is not stored, so it does not hide the group's entry.
+    fn check_new_group_entries(&self, user: &User, own: &UserSpec, row: &UserSpec) -> Result<(), Unapplied> {
+        let doubt = |why: String| self.doubt(user, &why);
+        let row = self.before.with_shared_groups(user, row);
+        let last = self.before.imported_spec(user);
+        let stored_row = narrowed(last.clone(), &last, &row);
+
+        let with_stored_row = self.in_force_at_source(user, &stored_row).map_err(doubt)?;
+        let now = self.in_force_at_source(user, &row).map_err(doubt)?;
+        let held = merge(&user.username, user.created_at, own, |name| self.trial.group_spec(name))
+            .map_err(|why| doubt(why.to_string()))?;
+
+        let mut fields = retained(&held, &with_stored_row, &now);
+        fields.retain(|field| ["permissions", "file_patterns"].contains(field));
+        if fields.is_empty() {
+            return Ok(());
+        }
+        Err(self.unapplied(user, &format!("{}: a group would give what its row denies", fields.join(", "))))
     }
 
     /// Fails if the row and the groups of the user's server together would lift a restriction of either.
