@@ -202,10 +202,10 @@ def test_a_store_reports_its_doubt_and_only_a_resend_repeats_the_file(cluster, s
     user.leave()
 
     hold.wait()
-    os.kill(cluster.pids[0], signal.SIGSTOP)
-    hold.release()
-    s3.s3.delete_object(Bucket="bucket", Key=f"{inbox.place}/a.csv")
-    cluster.restart(0)
+    with cluster.paused(0):
+        hold.release()
+        s3.s3.delete_object(Bucket="bucket", Key=f"{inbox.place}/a.csv")
+        cluster.restart(0)
 
     (call,) = orders.await_calls(1)
     assert (call["outcome"], call["file"], "may have delivered" in call["reason"]) == ("unknown", "/a.csv", True)

@@ -33,8 +33,10 @@ def test_an_upload_over_a_limit_is_refused_when_announced_and_cut_otherwise(user
     ftp.expect(("ALLO 1000", 200))
     refused("552 .*999", ftp.transfercmd, "STOR f")
     ftp.write("f", bytes(999))
+    # The node discards data for a while before it resets the connection, so no fixed amount is enough.
+    deadline = time.monotonic() + 60
     with ftp.transfercmd("STOR f") as data, pytest.raises(OSError):
-        for _ in range(1000):
+        while time.monotonic() < deadline:
             data.sendall(bytes(MIB))
     refused("552 .*999", ftp.voidresp)
     assert user.files() == {"f": 999}
