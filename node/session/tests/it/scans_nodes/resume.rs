@@ -239,6 +239,10 @@ async fn who_may_not_download_resumes_but_cannot_read_what_is_kept() {
 async fn town_with(old: &[u8]) -> Town {
     let town = Town::of_today().await;
     put(town.session(0).await.session(), "/f", old).await.unwrap();
+
+    // A replacement that finds no free room borrows the old file's, and then keeps no part.
+    let stored = Amount::of(old.len() as u64, 1);
+    eventually("the unused room is returned", || town.account().taken() == stored).await;
     town
 }
 
