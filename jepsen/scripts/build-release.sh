@@ -14,9 +14,11 @@ if [ ! -x "$folder/debug/flotilla" ]; then
   printf '#!/bin/sh\nexec "$@"\n' >"$folder/compiler"
   chmod +x "$folder/compiler"
 
-  cd "$folder/source"
+  # In the old source, cargo would join the flags of both config.toml files, and so build every library again.
+  cd "$(dirname "$0")/../.."
   RUSTC_WORKSPACE_WRAPPER=$folder/compiler CARGO_BUILD_BUILD_DIR=$target CARGO_TARGET_DIR=$folder \
-    cargo build --workspace --locked --profile test --examples --bin flotilla >&2
+    cargo build --manifest-path "$folder/source/Cargo.toml" \
+    --workspace --locked --profile test --examples --bin flotilla >&2
 fi
 
 echo "$folder/debug/flotilla"
