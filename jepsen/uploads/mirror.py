@@ -83,6 +83,8 @@ class Mirror:
             for overlay in self.held_by(step.session, path):
                 is_touched = step.name or (overlay.has_changes and step.handle not in overlay.handles)
                 if overlay.may_become_edit and is_touched and not self.may():
+                    for other in self.at(path):
+                        other.is_overtaken |= other is not overlay and overlay.has_changes
                     self.publish(overlay)
         actor = self.own_draft(step.session, name) if step.verb in [*RENAMES, "truncate"] else None
         is_edit = step.handle in self.uploads and not self.uploads[step.handle].held

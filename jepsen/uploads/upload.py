@@ -116,6 +116,13 @@ class Upload:
         return self.has("append") and not self.has("trunc") and not self.has("excl")
 
     @property
+    def only_appends(self) -> bool:
+        """Whether no held request depends on where the upload's bytes lie in the file."""
+        appending = {step.handle for step in self.held if "append" in step.flags}
+        changes = [step for step in self.held if step.verb in ["write", "ftruncate"]]
+        return self.has("append") and all(step.verb == "write" and step.handle in appending for step in changes)
+
+    @property
     def holds_turn(self) -> bool:
         return self.is_append and self.opening.handle in self.handles
 

@@ -85,6 +85,8 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
 
     if "write" not in step.flags or "trunc" in step.flags:
         return None
+    if name != step.name and (step.session, step.name) in mirror.outdated and mirror.at(step.name):
+        return "no resume follows a symlink that has taken its name"
     if (
         "append" in step.flags
         and mirror.case.has_versions
@@ -118,8 +120,7 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
     if upload.has("trunc") and not upload.has("excl"):
         return None
 
-    only_appends = upload.has("append") and not any(one.verb == "ftruncate" for one in upload.held)
-    can_merge = upload.is_whole or (is_new and only_appends and mirror.is_stored(upload.name))
+    can_merge = upload.is_whole or (is_new and upload.only_appends and mirror.is_stored(upload.name))
     if upload.held and upload.is_overtaken and (has_versions or not can_merge):
         is_too_late = step.verb == "close" and needed_earlier_refusal(upload, mirror)
         return None if is_too_late else "a draft without TRUNC fails if the name has changed"
@@ -134,13 +135,12 @@ def needed_earlier_refusal(upload: Upload, mirror: Mirror) -> bool:
     writes = [one for one in upload.held if one.verb == "write"]
     if is_ftp(upload.session) or not has_their_flags or upload.has("excl") or not writes or upload.held[1:] != writes:
         return False
+    # No WRITE notices a symlink at an append's name. `docs/limits.md` has this known fault.
+    if upload.has("append") and not mirror.case.has_versions and mirror.stored.get(upload.name) == "symlink":
+        return False
     # A resume cannot join a file that an append has stored meanwhile. `docs/limits.md` has this known fault.
     if upload.has("append") and not upload.has_other_rival and not upload.continues:
         return True
-
-    # The first WRITE does not notice that an empty file has been replaced. `docs/limits.md` has this known fault.
-    if upload.began_empty and mirror.case.has_versions and not upload.has("append"):
-        return False
 
     # Each look at the name costs a store a request, so only the first WRITE makes one.
     return not upload.is_overtaken_since_write and (mirror.case.storage != "s3" or len(writes) == 1)

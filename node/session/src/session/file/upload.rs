@@ -205,8 +205,8 @@ impl Upload {
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
             let _ = self.close(mount, &work).await;
         }
-        if offset == 0 && !append {
-            self.note_write_from_start();
+        if !append {
+            self.note_write_at(offset);
         }
 
         let written = if let Err(failure) = self.check_publishable(mount, &work).await {

@@ -53,6 +53,8 @@ pub(super) async fn open(
         let upload = target.version(&base).await?;
         if is_new {
             upload.note_new_content();
+        } else {
+            upload.note_edit();
         }
         upload.plan_review(mount, change, Some(base), is_new).await?;
         return Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)));

@@ -30,6 +30,8 @@ pub(super) struct Naming {
     if_taken: IfTaken,
     /// The stored file that the draft is meant to replace.
     old_version: Option<FileStat>,
+    /// Whether the draft is an edit of `old_version`, and so may replace no other file.
+    is_edit: bool,
     is_unlinked: bool,
     is_renamed: bool,
     /// Whether the client has written at offset 0. It then sends a whole file, even if it has opened a part.
@@ -55,6 +57,10 @@ impl Upload {
         self.naming.lock().old_version = old_version;
     }
 
+    pub fn note_edit(&self) {
+        self.naming.lock().is_edit = true;
+    }
+
     /// Returns the stored file whose attributes the draft gets when it is published. A renamed draft keeps its own.
     pub(super) fn source_of_attributes(&self) -> Option<FileStat> {
         let naming = self.naming.lock();
@@ -73,8 +79,13 @@ impl Upload {
         self.naming.lock().lacks_old_bytes = lacks_old_bytes;
     }
 
-    pub(super) fn note_write_from_start(&self) {
-        self.naming.lock().is_written_from_start = true;
+    /// Records a write that is no append. Its bytes belong at `offset`, so the draft can be appended to no other file.
+    pub(super) fn note_write_at(&self, offset: u64) {
+        let mut naming = self.naming.lock();
+        naming.is_written_from_start |= offset == 0;
+        if naming.if_taken == IfTaken::Append {
+            naming.if_taken = IfTaken::Yield;
+        }
     }
 
     pub fn is_written_from_start(&self) -> bool {
@@ -96,8 +107,8 @@ impl Upload {
     /// answer.
     pub(super) async fn check_publishable(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let is_resume = self.resumes_at_free_name();
-        let needs_same_file =
-            is_resume || self.is_version.load(Ordering::Acquire) || self.if_taken() == IfTaken::Append;
+        let is_edit = self.naming.lock().is_edit;
+        let needs_same_file = is_resume || is_edit || self.if_taken() == IfTaken::Append;
         if !needs_same_file || self.unstaged.is_cancelled() || self.is_unlinked() {
             return Ok(());
         }
