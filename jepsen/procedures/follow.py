@@ -1,5 +1,6 @@
 """The manual's procedures, step by step. Each command and file comes from its page."""
 
+import json
 import re
 import shutil
 
@@ -202,10 +203,24 @@ def restore(site, work, backup):
     return left
 
 
-def release_automation(machine, name):
+def release_automation(machine, work, name):
     after = section("docs/automations.md", "After a restore")
-    for verb in ["run", "update", "show"]:
-        machine.run(after.code(f"automation {verb} orders").replace("orders", name))
+
+    def command(part):
+        return after.code(part).partition("#")[0].replace("orders", name)
+
+    queued = json.loads(machine.run(command("automation run") + " -o json"))
+
+    after.says("dismiss the job of each file that the recipient already has")
+    search = command("events")
+    dismiss = command("automation dismiss")
+    for path in [file["path"] for file in queued["files"] if work.has_delivered(file["path"])]:
+        assert path in str(queued["warnings"])
+        (found,) = (one for one in json.loads(machine.run(f"{search} -o json")) if one["details"]["path"] == path)
+        machine.run(dismiss.replace("4711", str(found["number"])))
+
+    machine.run(command("automation update"))
+    machine.run(command("automation show"))
     assert_followed(after)
 
     after.says("resend or dismiss what is left")

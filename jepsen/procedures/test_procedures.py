@@ -103,7 +103,7 @@ def test_a_restore_does_no_harm(site, programs):
 
     automations.says("[Run and enable](automations.md#after-a-restore)")
     for name in AUTOMATIONS:
-        follow.release_automation(first, name)
+        follow.release_automation(first, work, name)
 
     agree.says("Check the retention rules")
     work.exempt_contracts()

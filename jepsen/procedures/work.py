@@ -150,6 +150,9 @@ class Work:
     def delivered(self):
         return {name: contents(self.storage / "inbox" / name) for name in AUTOMATIONS}
 
+    def has_delivered(self, path):
+        return (self.storage / f"inbox{path}").exists()
+
     def await_prompt_jobs(self):
         soon(lambda: self.delivered()["receipts"] == self.sent["receipts"])
 
