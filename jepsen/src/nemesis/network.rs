@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::Nemesis;
 use crate::admin::AdminRequest;
 use crate::net::wire::Quality;
-use crate::net::{Cut, Place, Plane, both};
+use crate::net::{Cut, Network, Place, Plane, both};
 
 /// How many Raft log entries a follower must miss to need a snapshot. This is more than the leader retains for lagging
 /// followers.
@@ -91,6 +91,11 @@ impl Nemesis {
                 lacks = now.applied.saturating_sub(before.applied);
             }
         }
+        // Without a reset, TCP delivers the entries that the leader has sent meanwhile, ahead of the snapshot.
+        if matches!(fleet.network, Network::Bridge(_)) {
+            fleet.network.reset(node, true).await?;
+        }
+
         // The count of installed snapshots shows whether the isolation was long enough.
         self.cuts.clear();
         fleet.network.cut(&self.cuts).await?;
