@@ -125,6 +125,12 @@ def test_a_full_export_refuses_uploads_and_costs_no_file(bed, client):
         partner.upload("new", large)
     assert bed.server.sizes(f"/files/{user}") == {"kept": 3, "new": len(large)}
 
+    # A first login counts the home. Its `syncfs` still reports the writes that have failed.
+    newcomer = bed.add_user("--quota-size", "10MiB")
+    bed.server.run(f"echo old >/files/{newcomer}/kept")
+    assert log_in(newcomer).read("kept") == b"old\n"
+    assert bed.json("quota", "show", newcomer)["used_size"] == 4
+
 
 @pytest.mark.parametrize("kind", ["nfs4", "nfs3", "smb"])
 def test_a_full_export_can_be_emptied_without_a_staging_folder(bed):

@@ -11,7 +11,7 @@ use crate::{Durability, GuardRef, VfsResult};
 use super::Shared;
 use super::resolve::Access;
 use super::root::OpenRoot;
-use super::system::{Identity, guarded, identity, stat_of};
+use super::system::{Identity, attempt, guarded, identity, stat_of};
 
 /// The maximum number of tracked unsynced folders. Beyond it, the whole file system is synced.
 const UNSYNCED_MAX: usize = 4096;
@@ -55,9 +55,22 @@ impl Shared {
 
     fn sync_all(&self, guard: &GuardRef) -> VfsResult<()> {
         let noted = self.unsynced.set().clone();
-        guarded(guard, || rustix::fs::syncfs(&self.folder))?;
+        self.sync_file_system(guard)?;
         self.unsynced.set().retain(|folder| !noted.contains(folder));
         Ok(())
+    }
+
+    /// Makes the changes of all folders durable. This proves nothing about the content of files.
+    ///
+    /// `syncfs` reports once that any file's write has failed since the last call, for example on a share that was full
+    /// days ago. Only a second error shows that the file system cannot be synced now.
+    pub(super) fn sync_file_system(&self, guard: &GuardRef) -> VfsResult<()> {
+        let sync = || rustix::fs::syncfs(&self.folder);
+        if attempt(guard, sync)?.is_ok() {
+            return Ok(());
+        }
+
+        guarded(guard, sync)
     }
 
     /// Syncs a folder, and each entry on its path that this node has left unsynced.

@@ -6,7 +6,7 @@ use crate::{GuardRef, Usage, UsageInUse, VfsResult};
 
 use super::internal_dir::enter;
 use super::open_root::find_root;
-use super::system::{guarded, identity, stat_of};
+use super::system::{identity, stat_of};
 use super::walk::{Counter, walk};
 use super::{Shared, deliveries, parts};
 
@@ -17,7 +17,7 @@ const MAX_TRACKED_INODES: usize = 1 << 18;
 /// Counts the usage of an account that has no sessions. Runs `syncfs` first, because a power cut could otherwise
 /// restore a removed file that the scan did not count.
 pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
-    guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
+    shared.sync_file_system(guard)?;
     let mut counter = Counter::new(shared.counted, 0);
     walk_staging(shared, account, &mut counter, guard)?;
     walk_stored(shared, account, &mut counter, guard)?;
@@ -29,7 +29,7 @@ pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) 
 /// Counts an account's usage while sessions may be changing files. Walks the staging folders again at the end, to find
 /// removed files that were moved there during the scan.
 pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
-    guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
+    shared.sync_file_system(guard)?;
     let mut counter = Counter::new(shared.counted, MAX_TRACKED_INODES);
     counter.count_apart(true);
     walk_staging(shared, account, &mut counter, guard)?;
