@@ -11,8 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::core::Core;
 use crate::files::path::VPath;
-use crate::session::mount::{open_folder_root, open_home_root};
-use crate::session::verb::NEW_FOLDER_MODE;
+use crate::session::mount::{NEW_FOLDER_MODE, open_folder_root, open_home_root};
 
 /// The number of failed folders after which no more are tried.
 const MAX_PROBLEMS: usize = 5;

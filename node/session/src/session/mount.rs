@@ -9,27 +9,32 @@ mod arrivals;
 mod change;
 mod claim;
 mod command_log;
+mod credit;
 mod current_notes;
 mod events;
 pub(crate) mod file_search;
 mod folder;
 mod kept;
 mod links;
+mod look_up;
 mod lost_notes;
 mod name_state;
 mod notes;
 mod open_stored;
 mod operation;
 mod overtaken;
+mod parts;
 mod pending;
 mod points;
 mod quota;
 mod refusal;
+mod rename_guard;
 mod renamed_folder;
 mod replaced_root;
 mod route;
 mod series;
 mod shown;
+mod side_names;
 mod taken_files;
 mod uploads;
 mod writers;
@@ -51,9 +56,10 @@ pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use name_state::Found;
 pub(crate) use notes::{replaced_file, target_of};
-pub(crate) use pending::{claim_mark, is_jobs_side_name, pending_files_at};
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
+pub(crate) use rename_guard::RenameGuard;
+pub(crate) use side_names::{claim_mark, is_jobs_side_name, pending_files_at};
 
 use crate::files::path::VPath;
 use crate::ledger::AccountHandle;
@@ -62,6 +68,9 @@ use crate::session::Session;
 use crate::session::file::Upload;
 use crate::session::services::{CoreConfig, Services};
 use crate::storages::StorageState;
+
+/// The default mode of a new folder. The backend's umask applies.
+pub(crate) const NEW_FOLDER_MODE: u32 = 0o777;
 
 /// A handle to one mount of a session. It is cheap to clone, and each open file holds one.
 #[derive(Clone)]
@@ -130,6 +139,17 @@ impl Mount {
     /// Returns whether an edit changes the stored file. Otherwise it writes a new version (protocol rule 13.6).
     pub fn edits_in_place(&self) -> bool {
         !self.root.has_versions() && !self.reviews_uploads()
+    }
+
+    /// Returns whether the `upload` hook checks a file before it gets its final name, rather than afterwards.
+    pub(crate) fn reviews_uploads(&self) -> bool {
+        let config = self.config();
+        let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;
+        config.reviews_uploads && can_show && self.upload_mode() != UploadMode::Direct
+    }
+
+    pub(crate) fn file_path(&self, path: &VPath) -> String {
+        self.config().storage_paths.of(&self.location, path.to_log_string().as_bytes()).display().to_string()
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_vfs::VfsError;
 
-use crate::session::verb::NEW_FOLDER_MODE;
+use crate::session::mount::NEW_FOLDER_MODE;
 use crate::{FileError, Session, VPath};
 
 /// How long a login waits for its start folder, which may lie on a storage that hangs.

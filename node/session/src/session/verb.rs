@@ -22,7 +22,6 @@ mod rename;
 mod rename_across;
 mod rename_draft;
 mod rename_folder;
-mod rename_guard;
 mod resume;
 mod set_stat;
 mod space;
@@ -36,9 +35,7 @@ use std::sync::Arc;
 use flotilla_macros::async_impl;
 use flotilla_model::FileVerb;
 
-pub(crate) use self::make_dir::NEW_FOLDER_MODE;
 pub use self::plan_upload::UploadPlan;
-pub(crate) use self::rename_guard::RenameGuard;
 use crate::files::*;
 use crate::session::Session;
 

@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use flotilla_vfs::{FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult, Writers, side_name};
 
-use super::{Change, Mount};
+use super::{Change, Mount, RenameGuard};
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::session::verb::RenameGuard;
 
 /// One version of a file. End the claim with [`Self::remove`] or [`Self::put_back`]. Both work after a cut.
 pub(crate) struct Claim<'a> {

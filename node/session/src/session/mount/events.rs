@@ -64,18 +64,6 @@ impl Mount {
         }
     }
 
-    /// Returns whether the `upload` hook checks a file before it gets its final name, rather than afterwards.
-    pub(crate) fn reviews_uploads(&self) -> bool {
-        let config = self.config();
-        let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;
-        config.reviews_uploads && can_show && self.upload_mode() != flotilla_model::UploadMode::Direct
-    }
-
-    /// Returns the size of the stored file at `path`, if it can be found.
-    pub(crate) async fn stored_size(&self, work: &Work, path: &VPath) -> Option<u64> {
-        self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size)
-    }
-
     /// Returns the client's path of the file that `path` leads to through symlinks, for the `target` of its event. It
     /// is empty if `path` has no symlink.
     pub(crate) async fn link_target(&self, work: &Work, path: &VPath) -> Vec<u8> {
@@ -186,9 +174,5 @@ impl Mount {
             Some(rename) => Box::pin(mount.report_files_in(&rename, target)).await,
             None => Ok(()),
         }
-    }
-
-    pub(crate) fn file_path(&self, path: &VPath) -> String {
-        self.config().storage_paths.of(&self.location, path.to_log_string().as_bytes()).display().to_string()
     }
 }

@@ -1,7 +1,7 @@
 //! Decides what stats and listings give for a name at which the user has an unfinished upload (protocol rule 11.8).
 
 use flotilla_model::NotedUpload;
-use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, VfsError};
+use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName};
 
 use super::Mount;
 use super::notes::replaced_file;
@@ -91,18 +91,6 @@ impl Mount {
             (StatView::FtpSize, None) if is_running => (without_size(stored, Replacement::Running), None),
             (StatView::FtpSize, None | Some(0)) => (without_size(stored, Replacement::Ended), None),
             (StatView::SftpStat | StatView::FtpSize, Some(length)) => (part_stat(length, stored), of_part(length)),
-        }
-    }
-
-    pub(crate) async fn stored_at(
-        &self,
-        work: &Work,
-        path: &VPath,
-        follow: bool,
-    ) -> Result<Option<FileStat>, FileError> {
-        match self.root.stat(path.as_bytes(), follow, &work.guard).await {
-            Err(VfsError::NotFound) => Ok(None),
-            found => found.map(Some).map_err(|error| self.failure(error)),
         }
     }
 

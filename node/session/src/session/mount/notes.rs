@@ -1,18 +1,15 @@
-//! Finds and removes the Raft log's records of unfinished uploads ("notes") and their partial files ("parts"). See
-//! protocol section 11.
+//! Finds and removes the Raft log's records of unfinished uploads ("notes"). See protocol section 11.
 
 use std::time::Duration;
 
 use flotilla_model::command::NoteStep;
-use flotilla_model::{Amount, NotedUpload, ReplacedFile, State, UploadOrigin, UploadTarget};
-use flotilla_vfs::{FileStat, InodeName, Parts, VfsError};
+use flotilla_model::{NotedUpload, ReplacedFile, State, UploadOrigin, UploadTarget};
+use flotilla_vfs::{FileStat, InodeName, VfsError};
 
 use super::Mount;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, VPath};
 
-/// The maximum number of interrupted uploads kept for resuming, per account. The oldest is evicted first.
-const MAX_KEPT: usize = 16;
 pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
@@ -24,10 +21,6 @@ pub(crate) fn replaced_file(stored: &FileStat) -> ReplacedFile {
 }
 
 impl Mount {
-    pub(crate) fn parts(&self) -> Result<Box<dyn Parts>, FileError> {
-        self.storage.storage.parts(self.account_id.0).ok_or(FileError::Unsupported("resuming on this storage"))
-    }
-
     pub(crate) fn own_notes(&self, state: &State, is_meant: impl Fn(&NotedUpload) -> bool) -> Vec<NotedUpload> {
         let is_own = |noted: &&NotedUpload| {
             let is_draft = noted.origin != UploadOrigin::AppendQueue;
@@ -119,54 +112,6 @@ impl Mount {
         let failed = NotedUpload::failed_name(file);
         if !self.own_notes(&self.session.state(), |noted| noted.file == failed).is_empty() {
             self.note(&failed, NoteStep::Forget).await?;
-        }
-        Ok(())
-    }
-
-    /// Returns the account's interrupted uploads whose data can be removed now, in the order of their removal: those of
-    /// guests, and then the oldest. A guest can remove only those of guests.
-    pub(crate) fn kept_at_rest(&self) -> Vec<NotedUpload> {
-        let state = self.session.state();
-        let notes = state.noted_uploads(self.account_id).iter();
-        let at_rest = notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned();
-        let (of_guests, others): (Vec<_>, _) = at_rest.partition(|noted| noted.tag().is_some_and(|tag| tag.is_guest));
-        if self.session.connection.link.get().is_some() { of_guests } else { [of_guests, others].concat() }
-    }
-
-    /// Removes interrupted uploads in that order, until at most [`MAX_KEPT`] remain and `room`, an amount of quota, is
-    /// freed. Ignores `room` if removing all the uploads would not free that much.
-    pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), FileError> {
-        let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));
-        let helps = room.fits(kept.iter().map(size).sum());
-        for (removed, noted) in kept.iter().enumerate() {
-            if (helps && room.is_positive()) || kept.len() - removed > MAX_KEPT {
-                self.remove_part(&noted.file).await?;
-                room -= size(noted);
-            }
-        }
-        Ok(())
-    }
-
-    /// Removes the partial file of an interrupted upload. Its record in the Raft log stays, so that a resuming client
-    /// does not append to an old file at that name (protocol rule 11.7).
-    pub(crate) async fn remove_part(&self, file: &str) -> Result<(), FileError> {
-        let step = if self.session.log_supports_replacements() {
-            NoteStep::DropPart { has_failed: false }
-        } else {
-            NoteStep::Forget
-        };
-        if self.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
-    }
-
-    /// Deletes the partial file of an upload that is no longer resumable, and frees its quota. A file still in a
-    /// staging folder is left to its session, or to the cleanup after that node's lease.
-    pub(crate) async fn delete_part(&self, file: &str) -> Result<(), FileError> {
-        let (account, Ok(parts)) = (self.account()?, self.parts()) else { return Ok(()) };
-        let measuring = account.begin_capture();
-        match parts.remove(file, self.session.epoch(), &self.session.lease_guard()).await {
-            Ok(captured) => self.credit(account, measuring, captured).await,
-            Err(VfsError::NotFound) => {}
-            Err(_) => account.mark(),
         }
         Ok(())
     }

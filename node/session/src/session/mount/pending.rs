@@ -3,41 +3,14 @@
 use std::sync::Arc;
 
 use flotilla_model::command::{AutomationCommand, AutomationStep, FileStep};
-use flotilla_model::{AutomationId, Command, FilePlace, JobState, Loss, PendingFile, Queue, Rewrite, Root, State};
-use flotilla_vfs::{FileStat, InodeName, split_side_name};
+use flotilla_model::{Command, FilePlace, Loss, PendingFile, Rewrite};
+use flotilla_vfs::{FileStat, InodeName};
 use futures::future::join_all;
-use sha2::{Digest, Sha256};
 
-use super::Mount;
+use super::{Mount, pending_files_at};
 use crate::events::file_trail::has_changed_since;
 use crate::storages::breaks::may_be_copy;
 use crate::{FileError, VPath};
-
-/// Returns the files that have or had the name at `path`. A side name stands for the name that its file had.
-pub(crate) fn pending_files_at(state: &State, root: &Root, path: &VPath) -> Vec<Arc<PendingFile>> {
-    if state.pending_file_count() == 0 {
-        return Vec::new();
-    }
-
-    let name = split_side_name(path.name()).map_or(path.name(), |(_, former)| former);
-    let place = FilePlace::new(root, path.parent().join(name).as_bytes());
-    state.pending_files_near(place).cloned().collect()
-}
-
-/// Returns the number in the side name under which a job takes its source away. No other job uses it.
-pub(crate) fn claim_mark(id: &AutomationId, job: u64) -> u64 {
-    let digest = Sha256::digest(format!("{} {} {job}", id.0, id.1));
-    u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes"))
-}
-
-/// Returns whether `path` is the side name of a version that is kept for a job, or that a pending job has taken.
-pub(crate) fn is_jobs_side_name(state: &State, root: &Root, path: &VPath) -> bool {
-    let Some((mark, _)) = split_side_name(path.name()) else { return false };
-    let has_taken = |file: &Arc<PendingFile>| {
-        claim_mark(&file.id, file.job) == mark && state.has_job(&file.id, Queue::Files, JobState::Pending, file.job)
-    };
-    state.is_side_mark_in_use(mark) || pending_files_at(state, root, path).iter().any(has_taken)
-}
 
 fn has_inode(file: &PendingFile, stored: &FileStat) -> bool {
     stored.inode == InodeName { inode: file.version.inode, birth_ns: file.version.birth_ns }
@@ -46,11 +19,6 @@ fn has_inode(file: &PendingFile, stored: &FileStat) -> bool {
 impl Mount {
     pub(crate) fn pending_files(&self, path: &VPath) -> Vec<Arc<PendingFile>> {
         pending_files_at(&self.session.state(), &self.location, path)
-    }
-
-    /// Returns whether `path` is a side name that a job needs. No client sees or changes it.
-    pub(crate) fn is_kept_name(&self, path: &VPath) -> bool {
-        !self.session.is_automation && is_jobs_side_name(&self.session.state(), &self.location, path)
     }
 
     /// Returns whether the file at `path` would have to be kept if it were replaced now.

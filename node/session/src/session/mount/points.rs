@@ -6,11 +6,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, VfsError};
 
-use super::Mount;
+use super::{Mount, NEW_FOLDER_MODE};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::Session;
-use crate::session::verb::NEW_FOLDER_MODE;
 
 /// Returns the attributes of a mount point. No storage is asked, so one that hangs cannot block a listing of the home.
 /// The time is the present, so that a polling client always looks inside.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use flotilla_model::User;
 
-use super::Mount;
+use super::folder::OPEN_TIMEOUT;
+use super::{Mount, open_folder_root, open_home_root};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::patterns::NameAccess;
@@ -78,5 +79,23 @@ impl Session {
             Box::pin(mount.make_virtual_parent(&path.parent())).await?;
         }
         Ok((mount, path))
+    }
+}
+
+impl Mount {
+    /// Makes the missing directory of the home or of `mounted` again, as a new session would. After a failure the next
+    /// operation reports that it is missing.
+    async fn make_root(&self, user: &User, mounted: Option<&flotilla_model::Mount>) -> Result<(), FileError> {
+        let (services, _work) = (&self.session.services, self.begin().await?);
+        let target = mounted.map(|mount| self.session.state().resolve_mount(&user.username, user.role.as_ref(), mount));
+        let make = async {
+            match target {
+                None => _ = open_home_root(services, user, self.account_id).await,
+                Some(Ok(target)) => _ = open_folder_root(services, user, &target).await,
+                Some(Err(_)) => {}
+            }
+        };
+        let _ = tokio::time::timeout(OPEN_TIMEOUT, make).await;
+        Ok(())
     }
 }

@@ -7,11 +7,10 @@ use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::FileKind;
 
 use super::open_write::end_uncertain;
-use super::rename_guard::RenameGuard;
 use crate::files::FileError;
 use crate::rules::rights;
 use crate::session::Session;
-use crate::session::mount::{Mount, settle};
+use crate::session::mount::{Mount, RenameGuard, settle};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
     let ((mount, from), (target, to)) = (session.resolve_source(from).await?, session.resolve_target(to).await?);

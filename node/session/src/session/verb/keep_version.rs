@@ -13,11 +13,10 @@ use flotilla_vfs::{Durability, FileStat, InodeName, VfsError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::rename_guard::RenameGuard;
 use super::stage::stage_copy;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
-use crate::session::mount::{Change, Mount, side_path};
+use crate::session::mount::{Change, Mount, RenameGuard, side_path};
 use crate::{FileError, VPath};
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,10 +6,7 @@ use flotilla_vfs::SetStat;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::Session;
-use crate::session::mount::Mount;
-
-/// The default mode of a new folder. The backend's umask applies.
-pub(crate) const NEW_FOLDER_MODE: u32 = 0o777;
+use crate::session::mount::{Mount, NEW_FOLDER_MODE};
 
 pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> Result<(), FileError> {
     if session.leads_to_mount(&session.parse(path)?) {

@@ -7,12 +7,11 @@ use flotilla_vfs::{FileKind, GuardRef, VfsError};
 
 use super::move_objects::ObjectRename;
 use super::rename::report_if_moved;
-use super::rename_guard::RenameGuard;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::{RightsGuard, StorageUser, differ_by_folder, require};
 use crate::session::file::Upload;
-use crate::session::mount::{Change, Mount};
+use crate::session::mount::{Change, Mount, RenameGuard};
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {

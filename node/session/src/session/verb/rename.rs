@@ -4,11 +4,10 @@ use flotilla_model::FileVerb;
 use flotilla_vfs::{VfsError, VfsResult};
 
 use super::move_objects::ObjectRename;
-use super::rename_guard::RenameGuard;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
-use crate::session::mount::Mount;
+use crate::session::mount::{Mount, RenameGuard};
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {

@@ -9,8 +9,7 @@ use super::names::numbered;
 use super::source::{Found, Source};
 use super::{Delivery, Leg, Stop, logged, look_up, no_links};
 use crate::jobs::automations::deadline::moment;
-use crate::session::mount::Mount;
-use crate::session::verb::NEW_FOLDER_MODE;
+use crate::session::mount::{Mount, NEW_FOLDER_MODE};
 use crate::{FileError, FileStat, RequestSource, VPath};
 
 pub(super) struct Target {

@@ -11,8 +11,7 @@ use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::ledger::Charge;
 use crate::rules::rights::RightsGuard;
-use crate::session::mount::Claim;
-use crate::session::verb::RenameGuard;
+use crate::session::mount::{Claim, RenameGuard};
 use crate::session::verb::rename::report_if_moved;
 
 struct Rename<'a> {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use flotilla_model::{AccountId, State};
 use flotilla_vfs::{Guard, GuardRef, InodeName, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
+use super::{Change, Mount};
 use crate::ledger::MoveGuard;
 use crate::session::credited_inode;
-use crate::session::mount::{Change, Mount};
 
 pub(crate) struct RenameGuard {
     rights: GuardRef,
