@@ -12,6 +12,7 @@ mod meters;
 pub(crate) mod mount;
 pub(crate) mod refusals;
 mod report;
+mod resume;
 pub(crate) mod services;
 pub(crate) mod slot;
 pub(crate) mod start_folder;

@@ -10,19 +10,13 @@ mod change;
 mod claim;
 mod command_log;
 mod credit;
-mod current_notes;
 mod events;
 pub(crate) mod file_search;
 mod folder;
-mod kept;
 mod links;
 mod look_up;
-mod lost_notes;
-mod name_state;
-mod notes;
 mod open_stored;
 mod operation;
-mod overtaken;
 mod parts;
 mod pending;
 mod points;
@@ -33,7 +27,6 @@ mod renamed_folder;
 mod replaced_root;
 mod route;
 mod series;
-mod shown;
 mod side_names;
 mod taken_files;
 mod uploads;
@@ -54,8 +47,6 @@ pub(crate) use change::{Change, ReadOnly};
 pub(crate) use claim::{Claim, side_path};
 pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
-pub(crate) use name_state::Found;
-pub(crate) use notes::{replaced_file, target_of};
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
 pub(crate) use rename_guard::RenameGuard;
@@ -66,6 +57,7 @@ use crate::ledger::AccountHandle;
 use crate::rules::UploadPlace;
 use crate::session::Session;
 use crate::session::file::Upload;
+use crate::session::resume::ShownSizes;
 use crate::session::services::{CoreConfig, Services};
 use crate::storages::StorageState;
 
@@ -103,9 +95,9 @@ pub(crate) struct MountState {
     pub keeping: tokio::sync::Mutex<()>,
     pub checkpoint_timer: crate::session::file::CheckpointTimer,
     series: Mutex<series::Series>,
-    shown_sizes: shown::ShownSizes,
+    pub shown_sizes: ShownSizes,
     /// Whether the client has got the size of any file, by a stat or a listing.
-    has_shown_size: AtomicBool,
+    pub has_shown_size: AtomicBool,
     /// The path and the size of the session's last STAT, for an append that must wait.
     pub last_stat: Mutex<Option<(VPath, u64)>>,
 }
@@ -129,11 +121,6 @@ impl Mount {
 
     pub fn upload_mode(&self) -> UploadMode {
         self.upload_place().mode(&self.session.rules())
-    }
-
-    /// Returns whether this session may continue a part. The portal may in every mode, because it checks the content.
-    pub fn resumes_parts(&self) -> bool {
-        self.session.is_http() || self.upload_mode() == UploadMode::Resumable
     }
 
     /// Returns whether an edit changes the stored file. Otherwise it writes a new version (protocol rule 13.6).
@@ -178,7 +165,7 @@ impl MountState {
             keeping: tokio::sync::Mutex::default(),
             checkpoint_timer: Default::default(),
             series: Mutex::default(),
-            shown_sizes: shown::ShownSizes::default(),
+            shown_sizes: ShownSizes::default(),
             has_shown_size: Default::default(),
             last_stat: Mutex::default(),
         }

@@ -12,7 +12,8 @@ use crate::files::path::VPath;
 use crate::files::{FileError, OpenFlags};
 use crate::rules::rights::RightsGuard;
 use crate::session::file::{InPlaceFile, Transfer, Upload, UploadHandle};
-use crate::session::mount::{Change, Found, Mount};
+use crate::session::mount::{Change, Mount};
+use crate::session::resume::Found;
 
 /// Returns the handle that takes the changes. It stays an edit if the file can have no draft.
 pub(super) async fn begin(

@@ -13,7 +13,8 @@ use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::rules::rights::RightsGuard;
 use crate::session::file::{IfTaken, Transfer, Upload, UploadHandle};
-use crate::session::mount::{Change, Found, Mount};
+use crate::session::mount::{Change, Mount};
+use crate::session::resume::Found;
 
 /// What an OPEN finds at its path, and does with it.
 pub(super) struct TargetState<'a> {

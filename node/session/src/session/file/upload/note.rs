@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use flotilla_model::Amount;
 use flotilla_model::command::NoteStep;
 use flotilla_model::level::NOTE_ORIGINS;
-use flotilla_model::{Amount, UploadMode};
 use tokio::time::sleep;
 
 use super::Upload;
@@ -17,8 +17,6 @@ use crate::session::mount::Mount;
 /// The longest interval between two records of an upload's length in the Raft log. The interval doubles until it
 /// reaches this value.
 const MAX_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(16);
-/// How long the cluster remembers an unfinished upload, if resuming is disabled.
-const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 /// The interval at which a non-resumable upload renews its record in the Raft log, so that the record does not expire.
 const RENEW_EVERY: Duration = Duration::from_secs(600);
 
@@ -219,22 +217,5 @@ impl Upload {
         self.room.store(mount, length).await;
         // The file has moved, so this only closes its descriptor.
         Ok(self.staged.discard().await?)
-    }
-}
-
-impl Mount {
-    fn keeps_parts(&self) -> bool {
-        self.resumes_parts() && !self.config().keep.is_zero()
-    }
-
-    pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, FileError> {
-        self.note(file, NoteStep::Synced { length, keep_ms: self.note_lifetime_ms(), is_over }).await
-    }
-
-    pub(crate) fn note_lifetime_ms(&self) -> u64 {
-        let keep = self.config().keep;
-        let keeps_by_default = !keep.is_zero() && self.config().upload_mode == UploadMode::Resumable;
-        let lifetime = if keeps_by_default || self.keeps_parts() { keep } else { NOTE_LIFETIME };
-        u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
     }
 }

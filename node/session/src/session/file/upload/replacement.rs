@@ -10,7 +10,8 @@ use flotilla_model::{NotedUpload, UploadOrigin};
 
 use super::{Phase, Upload};
 use crate::FileError;
-use crate::session::mount::{Mount, replaced_file};
+use crate::session::mount::Mount;
+use crate::session::resume::replaced_file;
 
 impl Upload {
     /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's

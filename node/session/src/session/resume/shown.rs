@@ -18,7 +18,7 @@ const MAX_SHOWN: usize = 1_024;
 
 /// The last size that the client was given for a name.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct ShownSize {
+pub(crate) struct ShownSize {
     content: Content,
     length: u64,
 }
@@ -45,7 +45,7 @@ impl ShownSize {
 }
 
 #[derive(Default)]
-pub(super) struct ShownSizes(Mutex<VecDeque<(UploadTarget, ShownSize, Instant)>>);
+pub(crate) struct ShownSizes(Mutex<VecDeque<(UploadTarget, ShownSize, Instant)>>);
 
 impl ShownSizes {
     fn all(&self) -> MutexGuard<'_, VecDeque<(UploadTarget, ShownSize, Instant)>> {

@@ -4,10 +4,10 @@ use flotilla_drafts::{Draft, Flags, LastSize, NameState, Refusal, Start, decide}
 use flotilla_model::{NotedUpload, Permission, SecretDigest, UploadMode, UploadTarget};
 use flotilla_vfs::{FileStat, VfsError};
 
-use super::Mount;
 use super::notes::BARRIER_TIMEOUT;
 use super::shown::ShownSize;
 use crate::session::Work;
+use crate::session::mount::Mount;
 use crate::{Continuation, FileError, OpenFlags, VPath};
 
 /// What an OPEN finds at its name.

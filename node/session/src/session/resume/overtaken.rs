@@ -6,9 +6,9 @@
 use flotilla_model::command::NoteStep;
 use flotilla_model::{NotedUpload, UploadTarget};
 
-use super::Mount;
 use super::notes::replaced_file;
 use crate::session::Work;
+use crate::session::mount::Mount;
 use crate::{FileError, VPath};
 
 impl Mount {

@@ -7,8 +7,9 @@ use flotilla_drafts::{Draft, LastSize};
 use flotilla_model::{NotedUpload, State, UploadOrigin};
 use flotilla_vfs::FileStat;
 
-use super::{Found, Mount};
+use super::Found;
 use crate::session::credited_inode;
+use crate::session::mount::Mount;
 use crate::storages::breaks::is_older;
 use crate::{StatView, VPath};
 
@@ -54,7 +55,7 @@ impl Mount {
             return false;
         }
 
-        let last_copy = state.last_copy(&self.location.storage);
+        let last_copy = state.last_copy(&self.location().storage);
         if last_copy.is_some_and(|last| noted.modified <= last.wall && is_older(stored, last.wall)) {
             return true;
         }

@@ -3,8 +3,8 @@
 use flotilla_model::{NotedUpload, SessionId, State, UploadOrigin, UploadTarget};
 use futures::future::join_all;
 
-use super::Mount;
 use super::notes::BARRIER_TIMEOUT;
+use crate::session::mount::Mount;
 
 /// What is known of the other sessions that write the drafts.
 struct Writers {

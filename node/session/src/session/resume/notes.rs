@@ -6,7 +6,7 @@ use flotilla_model::command::NoteStep;
 use flotilla_model::{NotedUpload, ReplacedFile, State, UploadOrigin, UploadTarget};
 use flotilla_vfs::{FileStat, InodeName, VfsError};
 
-use super::Mount;
+use crate::session::mount::Mount;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, VPath};
 
@@ -56,7 +56,7 @@ impl Mount {
     }
 
     /// Returns `None` if the path has no folder.
-    pub(super) async fn target_at(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
+    pub(crate) async fn target_at(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
         match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
             Ok(folder) => Ok(Some(target_of(folder, path))),
             Err(VfsError::NotFound | VfsError::NotDirectory) => Ok(None),

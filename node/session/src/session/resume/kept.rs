@@ -3,9 +3,9 @@
 use flotilla_model::NotedUpload;
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName};
 
-use super::Mount;
 use super::notes::replaced_file;
 use super::shown::ShownSize;
+use crate::session::mount::Mount;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, Replacement, ShownStat, StatView, VPath};
 

@@ -1,0 +1,19 @@
+//! Tells a resume from a new upload, by the notes that the Raft log has of unfinished uploads (protocol section 11).
+//!
+//! It decides what a stat shows and what an OPEN finds at such a name, and it ends the notes that are outdated. It never
+//! sees an open upload.
+//!
+//! It may call `mount`.
+
+mod current_notes;
+mod kept;
+mod lifetime;
+mod lost_notes;
+mod name_state;
+mod notes;
+mod overtaken;
+mod shown;
+
+pub(crate) use name_state::Found;
+pub(crate) use notes::{replaced_file, target_of};
+pub(crate) use shown::ShownSizes;
