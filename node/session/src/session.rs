@@ -1,6 +1,5 @@
 //! An admitted session, with its connection, mounts and open files.
 
-pub(crate) mod announcements;
 pub(crate) mod bandwidth;
 mod channel;
 mod end;
@@ -11,7 +10,8 @@ mod log;
 mod meters;
 pub(crate) mod mount;
 pub(crate) mod refusals;
-mod report;
+pub(crate) mod reporting;
+mod request_source;
 mod resume;
 pub(crate) mod services;
 pub(crate) mod slot;
@@ -34,7 +34,7 @@ use tokio::time::Instant;
 pub use channel::ChannelRefused;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use log::credited_inode;
-pub use report::RequestSource;
+pub use request_source::RequestSource;
 pub(crate) use work::Work;
 
 use crate::connection::Connection;

@@ -5,30 +5,21 @@
 
 mod account;
 mod append_queue;
-mod arrivals;
 mod change;
 mod claim;
-mod command_log;
 mod credit;
-mod events;
-pub(crate) mod file_search;
 mod folder;
-mod links;
 mod look_up;
 mod open_stored;
 mod operation;
 mod parts;
-mod pending;
 mod points;
 mod quota;
-mod refusal;
 mod rename_guard;
-mod renamed_folder;
 mod replaced_root;
 mod route;
 mod series;
 mod side_names;
-mod taken_files;
 mod uploads;
 mod writers;
 
@@ -45,7 +36,6 @@ use tokio::sync::OnceCell;
 pub(crate) use append_queue::AppendTurn;
 pub(crate) use change::{Change, ReadOnly};
 pub(crate) use claim::{Claim, side_path};
-pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
@@ -79,7 +69,7 @@ pub(crate) struct MountState {
     pub at: VPath,
     pub read_only: bool,
     /// The virtual folder, or `None` for the home.
-    folder: Option<EventMount>,
+    pub folder: Option<EventMount>,
     /// The handle on the quota account. It is set once the account is entered, and emptied when the session ends.
     account: OnceCell<Mutex<Option<Arc<AccountHandle>>>>,
     storage: Arc<StorageState>,

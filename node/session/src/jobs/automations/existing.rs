@@ -19,9 +19,9 @@ use crate::events::file_trail::{MAX_NEIGHBOURS, periods_in_doubt, seconds_betwee
 use crate::events::folder_trail::{FolderTrail, PastDelivery};
 use crate::rules::patterns::path_below;
 use crate::rules::wall_time;
-use crate::session::announcements::can_list;
-use crate::session::mount::file_search::{find_files, version_of};
 use crate::session::mount::{is_jobs_side_name, pending_files_at};
+use crate::session::reporting::announcements::can_list;
+use crate::session::reporting::file_search::{find_files, version_of};
 use crate::storages::breaks::is_older;
 use crate::{Core, VPath};
 

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_model::command::FileStep;
-use flotilla_model::{Loss, PendingFile, Permission, final_name, is_temporary};
+use flotilla_model::{Loss, PendingFile, Permission};
 use flotilla_vfs::{Durability, FileStat, InodeName, VfsError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -17,12 +17,10 @@ use super::stage::stage_copy;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::mount::{Change, Mount, RenameGuard, side_path};
+use crate::session::reporting::next_name;
 use crate::{FileError, VPath};
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
-const MAX_REMEMBERED_UPLOADS: usize = 64;
-/// Spring Integration uploads under a name with this ending. Unlike a temporary name, such a name can arrive.
-const SPRING_ENDING: &str = ".writing";
 
 impl Mount {
     /// Keeps the file at `path` if a job needs it. Fails if it cannot be kept, for example without room in the quota.
@@ -136,19 +134,6 @@ impl Mount {
         self.keep_for_jobs(work, path, Loss::Name).await
     }
 
-    /// Remembers an upload that may replace another file by a rename.
-    pub(crate) fn note_uploaded(&self, path: &VPath) {
-        if next_name(path).is_none() {
-            return;
-        }
-
-        let mut recent = self.last_uploaded.lock();
-        if recent.len() == MAX_REMEMBERED_UPLOADS {
-            recent.pop_front();
-        }
-        recent.push_back(path.clone());
-    }
-
     /// Removes a kept version, and frees its quota.
     pub(crate) async fn remove_kept(&self, change: &Change<'_>, side: &VPath) -> Result<(), FileError> {
         let measuring = change.account.begin_capture();
@@ -217,13 +202,4 @@ impl Mount {
         upload.remove_handle(self).await;
         copied
     }
-}
-
-/// Returns, in lower case, the name that an upload's client is about to give it, if its present name shows that.
-fn next_name(upload: &VPath) -> Option<String> {
-    let name = String::from_utf8_lossy(upload.name()).to_lowercase();
-    if is_temporary(&name) {
-        return Some(final_name(&name));
-    }
-    name.strip_suffix(SPRING_ENDING).map(str::to_owned)
 }

@@ -3,8 +3,8 @@
 use flotilla_model::FileVersion;
 use flotilla_vfs::{FileKind, FileStat, GuardRef, InodeName, Root, VfsError, VfsResult};
 
-use super::ReadOnly;
 use crate::VPath;
+use crate::session::mount::ReadOnly;
 
 /// The most files that one search returns.
 pub(crate) const MAX_FOUND_FILES: usize = 10_000;

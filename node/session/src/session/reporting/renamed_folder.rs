@@ -10,10 +10,10 @@ use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{Automation, FileEvent, FilePlace, FileStatus, State, Trigger};
 use tokio::time::Instant;
 
-use super::Mount;
+use super::announcements;
 use super::file_search::{FoundFiles, MAX_FOUND_FILES, find_files, version_of};
 use crate::events::folder_trail::FolderTrail;
-use crate::session::announcements;
+use crate::session::mount::Mount;
 use crate::{FileError, VPath};
 
 /// The time after which the history's silent peers are left out. The files' own times then give the order.

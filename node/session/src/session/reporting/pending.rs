@@ -7,8 +7,8 @@ use flotilla_model::{Command, FilePlace, Loss, PendingFile, Rewrite};
 use flotilla_vfs::{FileStat, InodeName};
 use futures::future::join_all;
 
-use super::{Mount, pending_files_at};
 use crate::events::file_trail::has_changed_since;
+use crate::session::mount::{Mount, pending_files_at};
 use crate::storages::breaks::may_be_copy;
 use crate::{FileError, VPath};
 
@@ -18,7 +18,7 @@ fn has_inode(file: &PendingFile, stored: &FileStat) -> bool {
 
 impl Mount {
     pub(crate) fn pending_files(&self, path: &VPath) -> Vec<Arc<PendingFile>> {
-        pending_files_at(&self.session.state(), &self.location, path)
+        pending_files_at(&self.session.state(), self.location(), path)
     }
 
     /// Returns whether the file at `path` would have to be kept if it were replaced now.
@@ -31,7 +31,7 @@ impl Mount {
         let state = self.session.state();
         let mut files = self.pending_files(path);
         files.retain(|file| {
-            let is_same_file = has_inode(file, stored) || may_be_copy(&state, &self.location, file.job, stored);
+            let is_same_file = has_inode(file, stored) || may_be_copy(&state, self.location(), file.job, stored);
             let is_stored = is_same_file && (file.version.size == stored.size || file.loss == Loss::Edit);
             is_stored && file.is_at_name() && state.is_to_be_delivered(file) && !state.is_placeholder(file)
         });
@@ -74,7 +74,7 @@ impl Mount {
     }
 
     fn is_same_place(&self, file: &PendingFile, path: &VPath) -> bool {
-        self.folds_case() || file.place == FilePlace::new(&self.location, path.as_bytes())
+        self.folds_case() || file.place == FilePlace::new(self.location(), path.as_bytes())
     }
 
     /// Logs a step for each file, and returns whether any of their jobs was still there.

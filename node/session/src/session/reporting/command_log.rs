@@ -3,9 +3,12 @@
 use chrono::DateTime;
 use flotilla_vfs::SetStat;
 
-use super::Mount;
 use crate::files::path::VPath;
 use crate::session::RequestSource;
+use crate::session::mount::Mount;
+
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_session::session::mount::command_log";
 
 /// The command-specific fields of a log line. Fields that are `None` are omitted.
 #[derive(Default)]
@@ -44,7 +47,8 @@ impl Mount {
     ) {
         let time = |seconds| Some(DateTime::from_timestamp(seconds, 0)?.format("%FT%T").to_string());
         tracing::info!(
-            sender,
+            target: LOG_TARGET,
+             sender,
             local_addr = %self.session.connection.local(),
             remote_addr = %self.session.connection.remote(),
             username = %self.session.username,

@@ -7,12 +7,12 @@ use flotilla_model::level::{ORDERED_JOBS, TRUNCATIONS};
 use flotilla_model::{FileEvent, FileStatus, FileVerb, Permission};
 use flotilla_vfs::{FileKind, InodeName};
 
-use super::Mount;
 use super::command_log::Line;
 use crate::events::actions::HookCall;
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFlags};
 use crate::rules::rights;
+use crate::session::mount::Mount;
 use crate::session::{RequestSource, Work};
 
 impl Mount {
@@ -26,7 +26,7 @@ impl Mount {
             role: self.user().ok().and_then(|user| user.role.clone()),
             address: self.session.connection.remote().ip().to_string(),
             protocol: self.session.connection.stored_protocol(&self.session.state(), name, is_transfer),
-            home: self.session.home.location.clone(),
+            home: self.session.home.location().clone(),
             mounts: Vec::from_iter(self.folder.clone()),
             path: path.map(|path| self.client_path(path).absolute()).unwrap_or_default(),
             target: Vec::new(),

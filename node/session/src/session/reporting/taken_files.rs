@@ -6,7 +6,7 @@ use flotilla_model::{FileEvent, FilePlace, JobState, Queue};
 use flotilla_vfs::split_side_name;
 
 use super::file_search::find_files;
-use super::{Claim, Mount, claim_mark};
+use crate::session::mount::{Claim, Mount, claim_mark};
 use crate::{FileError, VPath};
 
 impl Mount {

@@ -7,39 +7,14 @@ use flotilla_model::event::Detail;
 use flotilla_model::level::{FULL_HISTORY, LINK_HISTORY};
 use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, Trigger, version_in};
 
-use super::{Session, announcements};
+use super::announcements;
+use super::command_log::Line;
 use crate::events::actions::{self, HookCall};
 use crate::events::journal::MAX_QUEUED;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::guest;
-use crate::session::mount::Line;
-
-/// The kind of channel that a request came through. One connection can carry all three.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum RequestSource {
-    Sftp,
-    Scp,
-    /// An SSH command that reads files without sending their content to the client.
-    Command,
-    /// A retention run, which has no client.
-    Retention,
-    /// An automation's copy or move, which has no client.
-    Automation,
-}
-
-tokio::task_local!(static VIA: RequestSource);
-
-impl RequestSource {
-    /// Wraps the future `work`, so that its file operations are reported with `self` as their source.
-    pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
-        VIA.scope(self, work)
-    }
-
-    pub(crate) fn current() -> RequestSource {
-        VIA.try_with(|via| *via).unwrap_or(RequestSource::Sftp)
-    }
-}
+use crate::session::{RequestSource, Session};
 
 impl Session {
     pub(crate) fn protocol(&self, via: RequestSource) -> &'static str {

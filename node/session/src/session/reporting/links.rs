@@ -8,11 +8,11 @@ use flotilla_model::command::PortalStep;
 use flotilla_model::level::GUIDED_PORTAL;
 use flotilla_model::{Link, State};
 
-use super::Mount;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::wall_time;
 use crate::session::Session;
+use crate::session::mount::Mount;
 
 impl Session {
     /// Returns the links that a removal or a rename of `path` would end. Other users may own some.
@@ -42,7 +42,7 @@ impl Mount {
         }
 
         let (_, location) = self.location_of(path);
-        let links = state.links_to_folder(&self.location.storage, location.as_bytes());
+        let links = state.links_to_folder(&self.location().storage, location.as_bytes());
         links.into_iter().filter(|link| state.link_obstacle(link, wall_time()).is_none()).cloned().collect()
     }
 }

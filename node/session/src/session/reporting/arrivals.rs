@@ -8,10 +8,11 @@ use flotilla_model::level::LOGGED_PLACEHOLDERS;
 use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, JobState, Queue, Trigger, User};
 use flotilla_vfs::{FileKind, FileStat, InodeName};
 
-use super::{Mount, file_search};
+use super::{announcements, file_search};
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::session::{RequestSource, announcements};
+use crate::session::RequestSource;
+use crate::session::mount::Mount;
 
 impl Mount {
     fn has_automations(&self) -> bool {

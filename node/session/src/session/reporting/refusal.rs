@@ -7,11 +7,14 @@ use flotilla_model::event::Detail;
 use flotilla_model::{FileEvent, FileVerb, Permission};
 use flotilla_vfs::VfsError;
 
-use super::Mount;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::Operation;
+use crate::session::mount::Mount;
 use crate::session::{RequestSource, Session};
+
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_session::session::mount::refusal";
 
 /// The length to which a path is cut in the log. A path that leads to no mount is also cut in the history.
 const MAX_SHOWN_BYTES: usize = 256;
@@ -60,7 +63,8 @@ impl Session {
             event.mounts.extend(other.folder.clone().filter(|_| other.at != mount.at));
         }
         tracing::info!(
-            sender = "command_refused",
+            target: LOG_TARGET,
+             sender = "command_refused",
             operation = verb.name(),
             remote_addr = %self.connection.remote(),
             username = %self.username,
@@ -110,7 +114,8 @@ impl Mount {
         }
         let event = self.failed_event(verb, &path, error);
         tracing::info!(
-            sender = "open_refused",
+            target: LOG_TARGET,
+             sender = "open_refused",
             operation = verb.name(),
             remote_addr = %session.connection.remote(),
             username = %session.username,

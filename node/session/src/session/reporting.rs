@@ -1,0 +1,21 @@
+//! Tells the node's log, the history, hooks and automations what a session has done (protocol sections 12 and 23).
+//!
+//! It also knows which files the jobs of automations wait for, and it ends the links of a folder that is gone.
+//!
+//! It may call `resume` and `mount`. It also asks `file` and `upload` whether the session still writes a file, because
+//! such a file has not arrived yet.
+
+pub(crate) mod announcements;
+mod arrivals;
+mod command_log;
+mod events;
+pub(crate) mod file_search;
+mod last_uploads;
+mod links;
+mod pending;
+mod refusal;
+mod renamed_folder;
+mod report;
+mod taken_files;
+
+pub(crate) use last_uploads::next_name;
