@@ -17,6 +17,7 @@ pub(crate) mod services;
 pub(crate) mod slot;
 pub(crate) mod start_folder;
 pub(crate) mod transfer_quota;
+pub(crate) mod upload;
 pub(crate) mod verb;
 mod work;
 

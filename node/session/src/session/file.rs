@@ -1,23 +1,22 @@
-//! The open files of a session.
+//! The stored files and folders that a session has open, and the count of what each handle has transferred.
 //!
-//! A handle either accesses the stored file directly ("in place"), or writes an upload to a staging file that gets its
-//! final name at the first CLOSE or `fsync`.
+//! A handle here reads and writes the stored file itself ("in place"). A handle that writes a draft is in `upload`.
+//!
+//! It may call `reporting`, `resume` and `mount`. It also asks `upload` to copy a file before an edit, because a job
+//! may still need the old bytes.
 
+pub(crate) mod attributes;
 mod directory;
 mod in_place;
+mod open_stored;
 mod sent;
 mod stored;
 mod transfer;
-mod upload;
-mod upload_handle;
-mod upload_quota;
 mod upload_state;
-mod written;
 
 pub(crate) use directory::OpenDirectory;
 pub(crate) use in_place::InPlaceFile;
-pub(crate) use stored::{StoredFile, release_inode, resize};
+pub(crate) use open_stored::OpenStoredFiles;
+pub(crate) use stored::{Position, StoredFile, end_of, release_inode, resize};
 pub(crate) use transfer::Transfer;
-pub(crate) use upload::{CheckpointTimer, IfTaken, NO_EDITS, PublishGuard, Upload};
-pub(crate) use upload_handle::UploadHandle;
-pub(crate) use upload_quota::{PublishTarget, UploadQuota};
+pub(crate) use upload_state::UploadState;

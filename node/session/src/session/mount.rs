@@ -4,23 +4,19 @@
 //! from the login on. A virtual folder is opened at its first use.
 
 mod account;
-mod append_queue;
 mod change;
 mod claim;
 mod credit;
 mod folder;
 mod look_up;
-mod open_stored;
 mod operation;
 mod parts;
 mod points;
 mod quota;
 mod rename_guard;
-mod replaced_root;
 mod route;
 mod series;
 mod side_names;
-mod uploads;
 mod writers;
 
 use std::collections::VecDeque;
@@ -33,7 +29,6 @@ use flotilla_vfs::{InodeName, Owner, Root};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
-pub(crate) use append_queue::AppendTurn;
 pub(crate) use change::{Change, ReadOnly};
 pub(crate) use claim::{Claim, side_path};
 pub(crate) use folder::{Folders, open_folder_root};
@@ -46,9 +41,10 @@ use crate::files::path::VPath;
 use crate::ledger::AccountHandle;
 use crate::rules::UploadPlace;
 use crate::session::Session;
-use crate::session::file::Upload;
+use crate::session::file::OpenStoredFiles;
 use crate::session::resume::ShownSizes;
 use crate::session::services::{CoreConfig, Services};
+use crate::session::upload::{CheckpointTimer, Upload};
 use crate::storages::StorageState;
 
 /// The default mode of a new folder. The backend's umask applies.
@@ -75,15 +71,15 @@ pub(crate) struct MountState {
     storage: Arc<StorageState>,
     pub root: ReadOnly<dyn Root>,
     /// The session's unpublished uploads, which are looked up by parent inode and name.
-    uploads: Mutex<Vec<Arc<Upload>>>,
-    pub open_stored: open_stored::OpenStoredFiles,
+    pub uploads: Mutex<Vec<Arc<Upload>>>,
+    pub open_stored: OpenStoredFiles,
     /// The file that the session published last. No other program is likely to be writing it.
     pub last_published: Mutex<Option<InodeName>>,
     /// The paths of the session's last successful uploads under temporary names.
     pub last_uploaded: Mutex<VecDeque<VPath>>,
     /// Held while a file is copied for its jobs before an edit.
     pub keeping: tokio::sync::Mutex<()>,
-    pub checkpoint_timer: crate::session::file::CheckpointTimer,
+    pub checkpoint_timer: CheckpointTimer,
     series: Mutex<series::Series>,
     pub shown_sizes: ShownSizes,
     /// Whether the client has got the size of any file, by a stat or a listing.

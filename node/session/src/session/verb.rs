@@ -1,9 +1,7 @@
 //! Implements [`Files`] for a session, with one module per operation.
 
-mod attributes;
 mod first_change;
 mod hard_link;
-pub(crate) mod keep_version;
 mod make_dir;
 mod move_objects;
 mod open;
@@ -25,10 +23,8 @@ mod rename_folder;
 mod resume;
 mod set_stat;
 mod space;
-pub(crate) mod stage;
 mod stat;
 mod symlink;
-mod version;
 
 use std::sync::Arc;
 

@@ -177,7 +177,7 @@ impl StoredFile {
     }
 }
 
-pub(super) fn end_of(offset: u64, len: u64) -> Result<u64, FileError> {
+pub(crate) fn end_of(offset: u64, len: u64) -> Result<u64, FileError> {
     let end = offset.checked_add(len).filter(|end| i64::try_from(*end).is_ok());
     end.ok_or_else(|| FileError::Invalid("offset beyond any file".into()))
 }

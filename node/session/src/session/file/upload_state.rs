@@ -10,7 +10,7 @@ use crate::files::FileError;
 /// Remembers the first failed write or sync, so that every later CLOSE fails (promise P5). The storage reports lost
 /// data only once.
 #[derive(Default)]
-pub(super) struct UploadState {
+pub(crate) struct UploadState {
     failure: OnceLock<(String, FileStatus)>,
     is_storage_at_fault: AtomicBool,
 }

@@ -12,27 +12,8 @@ use tokio::sync::Mutex as AsyncMutex;
 
 use super::open_overlay;
 use crate::files::{FileError, OpenFile, OpenFlags};
-use crate::session::file::{InPlaceFile, NO_EDITS, UploadHandle};
 use crate::session::mount::Mount;
-
-#[derive(Clone)]
-pub(super) enum Opened {
-    InPlace(Arc<InPlaceFile>),
-    Upload(Arc<UploadHandle>),
-}
-
-impl Opened {
-    pub fn file(&self) -> Arc<dyn OpenFile> {
-        match self.clone() {
-            Opened::InPlace(file) => file,
-            Opened::Upload(file) => file,
-        }
-    }
-
-    fn lacks_old_bytes(&self) -> bool {
-        matches!(self, Opened::Upload(file) if file.upload.lacks_old_bytes())
-    }
-}
+use crate::session::upload::{NO_EDITS, Opened};
 
 enum Decision {
     Pending(NameState),

@@ -7,8 +7,8 @@ use flotilla_vfs::{Durability, FileKind, FileStat, GuardRef, ObjectOps, StagedUp
 
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::session::file::{PublishGuard, PublishTarget, UploadQuota};
 use crate::session::mount::{Change, Mount};
+use crate::session::upload::{PublishGuard, PublishTarget, UploadQuota};
 
 pub(super) struct ObjectRename<'a> {
     pub mount: &'a Mount,

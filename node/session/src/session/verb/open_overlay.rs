@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering;
 use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
 
-use super::first_change::Opened;
-use super::stage::{Begin, stage};
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFlags};
 use crate::rules::rights::RightsGuard;
-use crate::session::file::{InPlaceFile, Transfer, Upload, UploadHandle};
+use crate::session::file::{InPlaceFile, Transfer};
 use crate::session::mount::{Change, Mount};
 use crate::session::resume::Found;
+use crate::session::upload::stage::{Begin, stage};
+use crate::session::upload::{Opened, Upload, UploadHandle};
 
 /// Returns the handle that takes the changes. It stays an edit if the file can have no draft.
 pub(super) async fn begin(

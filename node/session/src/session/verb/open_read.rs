@@ -9,8 +9,9 @@ use super::open_write;
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::session::Work;
-use crate::session::file::{InPlaceFile, Transfer, UploadHandle};
+use crate::session::file::{InPlaceFile, Transfer};
 use crate::session::mount::Mount;
+use crate::session::upload::UploadHandle;
 
 /// The maximum number of attempts to open or create. Other sessions may create and remove the name in between.
 const MAX_ATTEMPTS: usize = 3;

@@ -8,13 +8,14 @@ use flotilla_model::{Permission, UploadTag};
 use flotilla_vfs::{Lookup, SetStat};
 
 use super::resume;
-use super::stage::{Begin, stage};
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::rules::rights::RightsGuard;
-use crate::session::file::{IfTaken, Transfer, Upload, UploadHandle};
+use crate::session::file::Transfer;
 use crate::session::mount::{Change, Mount};
 use crate::session::resume::Found;
+use crate::session::upload::stage::{Begin, stage};
+use crate::session::upload::{IfTaken, Upload, UploadHandle};
 
 /// What an OPEN finds at its path, and does with it.
 pub(super) struct TargetState<'a> {

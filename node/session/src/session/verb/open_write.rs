@@ -8,17 +8,17 @@ use flotilla_drafts::{Action, NameState, Start, decide};
 use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, FileStat, Lookup, OpenHow, VfsError};
 
-use super::first_change::{self, Opened};
 use super::open_upload::TargetState;
-use super::stage::NEW_FILE_MODE;
-use super::{open_overlay, open_upload, version};
+use super::{first_change, open_overlay, open_upload};
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::file::{InPlaceFile, Transfer};
-use crate::session::mount::{AppendTurn, Change, Mount, settle};
+use crate::session::mount::{Change, Mount, settle};
+use crate::session::upload::stage::NEW_FILE_MODE;
+use crate::session::upload::{AppendTurn, Opened, version};
 
 pub(super) async fn run(
     mount: &Mount,

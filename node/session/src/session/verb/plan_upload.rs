@@ -8,7 +8,7 @@ use crate::ledger::RemainingQuota;
 use crate::rules::patterns::NameAccess;
 use crate::rules::rights::RightsGuard;
 use crate::session::Session;
-use crate::session::file::{PublishTarget, UploadQuota};
+use crate::session::upload::{PublishTarget, UploadQuota};
 
 pub struct UploadPlan {
     /// The number of bytes that are kept for the tag.

@@ -10,8 +10,8 @@ use super::rename::report_if_moved;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::{RightsGuard, StorageUser, differ_by_folder, require};
-use crate::session::file::Upload;
 use crate::session::mount::{Change, Mount, RenameGuard};
+use crate::session::upload::Upload;
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {

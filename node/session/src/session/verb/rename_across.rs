@@ -8,13 +8,13 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{FileKind, FileStat, Guard, NameUse, VfsError, Writers};
 
-use super::stage::stage_copy;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
 use crate::session::Work;
-use crate::session::file::Upload;
 use crate::session::mount::{Change, Claim, Mount};
+use crate::session::upload::Upload;
+use crate::session::upload::stage::stage_copy;
 
 /// The source or the target of a rename.
 struct Side<'a> {

@@ -9,8 +9,8 @@ use super::posix_rename;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::Work;
-use crate::session::file::{IfTaken, Upload};
 use crate::session::mount::Mount;
+use crate::session::upload::{IfTaken, Upload};
 
 /// Returns `false` if the session has no draft at `from`. `replaces` is set for posix-rename.
 pub(super) async fn run(

@@ -7,13 +7,13 @@ use flotilla_model::NotedUpload;
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{FileStat, SetStat, VfsError};
 
-use super::stage::{Begin, stage};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
 use crate::session::Work;
-use crate::session::file::{Upload, UploadQuota};
 use crate::session::mount::{Change, Mount, ReadOnly};
+use crate::session::upload::stage::{Begin, stage};
+use crate::session::upload::{Upload, UploadQuota};
 
 pub(super) async fn run(
     mount: &Mount,

@@ -3,11 +3,11 @@
 use flotilla_model::{Loss, Permission};
 use flotilla_vfs::{OpenHow, SetStat};
 
-use super::{attributes, version};
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::session::file::{release_inode, resize};
+use crate::session::file::{attributes, release_inode, resize};
 use crate::session::mount::Mount;
+use crate::session::upload::version;
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {

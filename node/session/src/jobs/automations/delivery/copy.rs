@@ -11,9 +11,9 @@ use super::target::{Target, open};
 use super::{Delivery, Leg, NO_LINKS, Stop, log_news, logged};
 use crate::rules::patterns::path_below;
 use crate::rules::rights::RightsGuard;
-use crate::session::file::Upload;
 use crate::session::mount::Change;
-use crate::session::verb::stage::stage_copy;
+use crate::session::upload::Upload;
+use crate::session::upload::stage::stage_copy;
 use crate::{FileError, OpenFlags, VPath};
 
 impl Delivery<'_> {

@@ -2,7 +2,7 @@
 
 use flotilla_vfs::NoGuard;
 
-use super::StoredFile;
+use crate::session::file::StoredFile;
 
 #[derive(Clone, Copy)]
 pub(super) struct Synced {

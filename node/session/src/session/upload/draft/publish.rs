@@ -16,7 +16,7 @@ use crate::files::path::VPath;
 use crate::ledger::open_inodes::InodeHandle;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
-use crate::session::file::stored::StoredFile;
+use crate::session::file::StoredFile;
 use crate::session::mount::{Change, Mount};
 
 /// The maximum number of attempts to publish an append while others create and remove files at its name.

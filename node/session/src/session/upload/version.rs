@@ -8,14 +8,17 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{FileKind, FileStat, SetStat, UploadStart};
 
-use super::first_change::Opened;
 use super::stage::{Begin, stage};
+use super::{Opened, Upload, UploadHandle};
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFlags};
 use crate::rules::rights::RightsGuard;
 use crate::session::Work;
-use crate::session::file::{InPlaceFile, Transfer, Upload, UploadHandle};
+use crate::session::file::{InPlaceFile, Transfer};
 use crate::session::mount::{Change, Mount};
+
+/// The released name of this module, which filters in `log.level` may use.
+const LOG_TARGET: &str = "flotilla_session::session::verb::version";
 
 /// The file that gets a new version, with the permission checks for changing it.
 struct Target<'a> {
@@ -29,7 +32,7 @@ struct Target<'a> {
 ///
 /// With EXCL, an empty file is stored first and is visible at once (protocol rule 8.4). On a file system the caller
 /// creates that file and passes it as `made`.
-pub(super) async fn open(
+pub(crate) async fn open(
     mount: &Mount,
     change: &Change<'_>,
     rights: &Arc<RightsGuard>,
@@ -64,7 +67,7 @@ pub(super) async fn open(
     Ok(Opened::InPlace(InPlaceFile::open(mount.clone(), file, transfer, true, None, handle)))
 }
 
-pub(super) async fn set_stat(
+pub(crate) async fn set_stat(
     mount: &Mount,
     work: &Work,
     rights: &Arc<RightsGuard>,
@@ -106,7 +109,7 @@ impl Mount {
         };
         let stored = stored.await;
         if let Err(error) = &stored {
-            tracing::warn!(sender = "upload", %error, "file is stored without its time or mode");
+            tracing::warn!(target: LOG_TARGET, sender = "upload", %error, "file is stored without its time or mode");
         }
         stored.ok()
     }

@@ -10,7 +10,7 @@ use flotilla_vfs::{FileKind, OpenHow, SetStat};
 use super::{IfTaken, Phase, Upload};
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::session::file::stored::{Position, StoredFile};
+use crate::session::file::{Position, StoredFile};
 use crate::session::mount::{Change, Mount};
 
 impl Upload {

@@ -11,10 +11,11 @@ use flotilla_vfs::{FileStat, SetStat, UploadGuard};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::upload::UNLINKED;
-use super::{Transfer, Upload};
+use super::draft::UNLINKED;
+use super::{AppendTurn, Upload};
 use crate::files::{FileError, OpenFile, OpenFlags};
-use crate::session::mount::{AppendTurn, Mount};
+use crate::session::file::Transfer;
+use crate::session::mount::Mount;
 
 pub(crate) struct UploadHandle {
     mount: Mount,

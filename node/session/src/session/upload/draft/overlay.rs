@@ -10,7 +10,7 @@ use flotilla_vfs::{FileStat, VfsError};
 use super::{IfTaken, Phase, Upload};
 use crate::files::FileError;
 use crate::session::Work;
-use crate::session::file::stored::StoredFile;
+use crate::session::file::StoredFile;
 use crate::session::mount::{Change, Mount};
 
 impl Upload {

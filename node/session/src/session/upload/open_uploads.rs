@@ -5,12 +5,12 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::FileKind;
 
-use super::Mount;
+use super::Upload;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights;
 use crate::session::Work;
-use crate::session::file::Upload;
+use crate::session::mount::Mount;
 
 impl Mount {
     pub(crate) fn add_upload(&self, upload: Arc<Upload>) -> Arc<Upload> {

@@ -10,8 +10,7 @@ use flotilla_vfs::{File, FileStat, GuardRef, Verdict};
 use super::Upload;
 use crate::events::actions::HookCall;
 use crate::session::RequestSource;
-use crate::session::mount::Change;
-use crate::session::mount::Mount;
+use crate::session::mount::{Change, Mount};
 use crate::{FileError, VPath};
 
 pub(super) struct Review {

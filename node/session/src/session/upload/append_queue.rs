@@ -10,8 +10,8 @@ use flotilla_model::{State, UploadOrigin, UploadTarget};
 use flotilla_vfs::VfsError;
 use tokio::time::timeout;
 
-use super::Mount;
 use crate::session::Work;
+use crate::session::mount::Mount;
 use crate::{FileError, VPath};
 
 /// The longest wait for a turn. Many clients give a request up after 30 s.

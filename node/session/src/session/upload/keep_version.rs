@@ -75,7 +75,7 @@ impl Mount {
     }
 
     /// Like [`Self::keep_for_jobs`], before a rename onto `path`.
-    pub(super) async fn keep_before_rename(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+    pub(crate) async fn keep_before_rename(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         // A rename logs nothing before it acts, so a node that lags would miss the job.
         if self.delivers_files() {
             let caught_up = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
@@ -86,7 +86,7 @@ impl Mount {
 
     /// Like [`Self::keep_for_jobs`], before an upload begins that replaces the file. A copy needs no room for a third
     /// version then.
-    pub(super) async fn keep_before_upload(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+    pub(crate) async fn keep_before_upload(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         if self.can_link() || !allows(&self.user()?, &path.parent(), Permission::Overwrite) {
             return Ok(());
         }
@@ -117,7 +117,7 @@ impl Mount {
 
     /// Like [`Self::keep_for_jobs`], if the removal makes way for one of the session's last uploads. WinSCP, lftp and
     /// Spring Integration remove the old file before they rename the new one.
-    pub(super) async fn keep_before_removal(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+    pub(crate) async fn keep_before_removal(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let name = String::from_utf8_lossy(path.name()).to_lowercase();
         let is_successor =
             |last: &&VPath| *last != path && last.parent() == path.parent() && next_name(last).as_ref() == Some(&name);

@@ -3,11 +3,11 @@
 
 use flotilla_model::Permission;
 
-use super::Mount;
+use super::Upload;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::Work;
-use crate::session::file::Upload;
+use crate::session::mount::Mount;
 
 impl Mount {
     /// Leads an upload that is about to be published into the mount's new directory, if that was replaced since OPEN.

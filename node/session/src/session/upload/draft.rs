@@ -26,13 +26,12 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
 
-use super::stored::{Position, StoredFile, end_of};
-use super::upload_quota::{PublishTarget, UploadQuota};
-use super::upload_state::UploadState;
+use super::quota::{PublishTarget, UploadQuota};
 use super::written::WrittenRanges;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::Work;
+use crate::session::file::{Position, StoredFile, UploadState, end_of};
 use crate::session::mount::{Change, Mount, ReadOnly};
 use crate::session::resume::target_of;
 pub(crate) use checkpoint_timer::CheckpointTimer;

@@ -5,14 +5,14 @@ use std::sync::atomic::Ordering;
 
 use flotilla_vfs::{FileStat, Lookup, SetStat, UploadStart};
 
+use super::{IfTaken, PublishTarget, Upload, UploadQuota};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
-use crate::session::file::{IfTaken, PublishTarget, Upload, UploadQuota};
 use crate::session::mount::{Change, Mount, ReadOnly};
 
 /// The default mode of a new file. The backend's umask applies.
-pub(super) const NEW_FILE_MODE: u32 = 0o666;
+pub(crate) const NEW_FILE_MODE: u32 = 0o666;
 
 pub(crate) enum Begin<'a> {
     Empty,

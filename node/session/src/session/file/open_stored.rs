@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 use flotilla_vfs::InodeName;
 use parking_lot::Mutex;
 
-use super::Mount;
+use super::StoredFile;
 use crate::files::path::VPath;
 use crate::session::Work;
-use crate::session::file::StoredFile;
+use crate::session::mount::Mount;
 
 #[derive(Default)]
 pub(crate) struct OpenStoredFiles(Mutex<Vec<Weak<StoredFile>>>);

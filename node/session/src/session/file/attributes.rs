@@ -4,10 +4,10 @@
 use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
 
+use super::Transfer;
 use crate::files::FileError;
 use crate::rules::rights;
 use crate::session::Session;
-use crate::session::file::Transfer;
 use crate::session::mount::Mount;
 
 /// Returns the permissions needed to set the mode, owner and times. A size needs write permission, which was checked at

@@ -1,0 +1,24 @@
+//! An upload from its OPEN to its end: the draft, its quota, its note in the Raft log, and its publishing.
+//!
+//! `stage` creates the draft. `handle` takes the client's requests and passes them to `draft`, which all handles of an
+//! upload share. `draft::publish` gives the file its name, and `draft::end` discards it or keeps it for a resume.
+//!
+//! It may call `file`, `reporting`, `resume` and `mount`.
+
+mod append_queue;
+mod draft;
+mod handle;
+mod keep_version;
+mod open_uploads;
+mod opened;
+mod quota;
+mod replaced_root;
+pub(crate) mod stage;
+pub(crate) mod version;
+mod written;
+
+pub(crate) use append_queue::AppendTurn;
+pub(crate) use draft::{CheckpointTimer, IfTaken, NO_EDITS, PublishGuard, Upload};
+pub(crate) use handle::UploadHandle;
+pub(crate) use opened::Opened;
+pub(crate) use quota::{PublishTarget, UploadQuota};
