@@ -14,9 +14,18 @@ mod stored;
 mod transfer;
 mod upload_state;
 
+use std::sync::Weak;
+
+use parking_lot::Mutex;
+
 pub(crate) use directory::OpenDirectory;
 pub(crate) use in_place::InPlaceFile;
-pub(crate) use open_stored::OpenStoredFiles;
 pub(crate) use stored::{Position, StoredFile, end_of, release_inode, resize};
 pub(crate) use transfer::Transfer;
 pub(crate) use upload_state::UploadState;
+
+/// The stored files that a session has open in one mount.
+#[derive(Default)]
+pub(crate) struct PerMount {
+    open_stored: Mutex<Vec<Weak<StoredFile>>>,
+}

@@ -19,10 +19,8 @@ mod series;
 mod side_names;
 mod writers;
 
-use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use flotilla_model::{AccountId, EventMount, UploadMode, User};
 use flotilla_vfs::{InodeName, Owner, Root};
@@ -40,11 +38,8 @@ pub(crate) use side_names::{claim_mark, is_jobs_side_name, pending_files_at};
 use crate::files::path::VPath;
 use crate::ledger::AccountHandle;
 use crate::rules::UploadPlace;
-use crate::session::Session;
-use crate::session::file::OpenStoredFiles;
-use crate::session::resume::ShownSizes;
 use crate::session::services::{CoreConfig, Services};
-use crate::session::upload::{CheckpointTimer, Upload};
+use crate::session::{Session, file, reporting, resume, upload};
 use crate::storages::StorageState;
 
 /// The default mode of a new folder. The backend's umask applies.
@@ -70,22 +65,15 @@ pub(crate) struct MountState {
     account: OnceCell<Mutex<Option<Arc<AccountHandle>>>>,
     storage: Arc<StorageState>,
     pub root: ReadOnly<dyn Root>,
-    /// The session's unpublished uploads, which are looked up by parent inode and name.
-    pub uploads: Mutex<Vec<Arc<Upload>>>,
-    pub open_stored: OpenStoredFiles,
     /// The file that the session published last. No other program is likely to be writing it.
     pub last_published: Mutex<Option<InodeName>>,
-    /// The paths of the session's last successful uploads under temporary names.
-    pub last_uploaded: Mutex<VecDeque<VPath>>,
-    /// Held while a file is copied for its jobs before an edit.
-    pub keeping: tokio::sync::Mutex<()>,
-    pub checkpoint_timer: CheckpointTimer,
     series: Mutex<series::Series>,
-    pub shown_sizes: ShownSizes,
-    /// Whether the client has got the size of any file, by a stat or a listing.
-    pub has_shown_size: AtomicBool,
-    /// The path and the size of the session's last STAT, for an append that must wait.
-    pub last_stat: Mutex<Option<(VPath, u64)>>,
+
+    // The modules above `mount` keep their state here. Its fields are private to each of them.
+    pub resume: resume::PerMount,
+    pub reporting: reporting::PerMount,
+    pub file: file::PerMount,
+    pub upload: upload::PerMount,
 }
 
 impl Deref for Mount {
@@ -144,16 +132,12 @@ impl MountState {
             account: OnceCell::new_with(account.map(|handle| Mutex::new(Some(Arc::new(handle))))),
             storage,
             root: ReadOnly::new(root),
-            uploads: Mutex::default(),
-            open_stored: Default::default(),
             last_published: Mutex::default(),
-            last_uploaded: Mutex::default(),
-            keeping: tokio::sync::Mutex::default(),
-            checkpoint_timer: Default::default(),
             series: Mutex::default(),
-            shown_sizes: ShownSizes::default(),
-            has_shown_size: Default::default(),
-            last_stat: Mutex::default(),
+            resume: Default::default(),
+            reporting: Default::default(),
+            file: Default::default(),
+            upload: Default::default(),
         }
     }
 

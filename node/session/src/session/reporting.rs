@@ -18,4 +18,15 @@ mod renamed_folder;
 mod report;
 mod taken_files;
 
-pub(crate) use last_uploads::next_name;
+use std::collections::VecDeque;
+
+use parking_lot::Mutex;
+
+use crate::VPath;
+
+/// What a session remembers, in one mount, of the events that it has reported.
+#[derive(Default)]
+pub(crate) struct PerMount {
+    /// The paths of the session's last successful uploads under temporary names.
+    last_uploaded: Mutex<VecDeque<VPath>>,
+}

@@ -14,6 +14,15 @@ mod notes;
 mod overtaken;
 mod shown;
 
+use std::sync::atomic::AtomicBool;
+
 pub(crate) use name_state::Found;
 pub(crate) use notes::{replaced_file, target_of};
-pub(crate) use shown::ShownSizes;
+
+/// What a session remembers, in one mount, of the sizes that its client may resume from.
+#[derive(Default)]
+pub(crate) struct PerMount {
+    shown_sizes: shown::ShownSizes,
+    /// Whether the client has got the size of any file, by a stat or a listing.
+    has_shown_size: AtomicBool,
+}

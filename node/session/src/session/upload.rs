@@ -17,8 +17,26 @@ pub(crate) mod stage;
 pub(crate) mod version;
 mod written;
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
 pub(crate) use append_queue::AppendTurn;
-pub(crate) use draft::{CheckpointTimer, IfTaken, NO_EDITS, PublishGuard, Upload};
+pub(crate) use draft::{IfTaken, NO_EDITS, PublishGuard, Upload};
 pub(crate) use handle::UploadHandle;
 pub(crate) use opened::Opened;
 pub(crate) use quota::{PublishTarget, UploadQuota};
+
+use crate::VPath;
+
+/// The uploads of a session in one mount.
+#[derive(Default)]
+pub(crate) struct PerMount {
+    /// The session's unpublished uploads, which are looked up by parent inode and name.
+    unpublished: Mutex<Vec<Arc<Upload>>>,
+    checkpoint_timer: draft::CheckpointTimer,
+    /// Held while a file is copied for its jobs before an edit.
+    keeping: tokio::sync::Mutex<()>,
+    /// The path and the size of the session's last STAT, for an append that must wait.
+    last_stat: Mutex<Option<(VPath, u64)>>,
+}

@@ -4,46 +4,40 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use flotilla_vfs::InodeName;
-use parking_lot::Mutex;
 
 use super::StoredFile;
 use crate::files::path::VPath;
 use crate::session::Work;
 use crate::session::mount::Mount;
 
-#[derive(Default)]
-pub(crate) struct OpenStoredFiles(Mutex<Vec<Weak<StoredFile>>>);
-
-impl OpenStoredFiles {
-    pub fn add(&self, file: &Arc<StoredFile>) {
-        let mut all = self.0.lock();
+impl Mount {
+    pub(super) fn add_open_stored(&self, file: &Arc<StoredFile>) {
+        let mut all = self.file.open_stored.lock();
         all.retain(|known| known.strong_count() > 0);
         all.push(Arc::downgrade(file));
     }
 
-    fn all(&self) -> Vec<Arc<StoredFile>> {
-        self.0.lock().iter().filter_map(Weak::upgrade).filter(|stored| stored.is_open()).collect()
+    fn all_open_stored(&self) -> Vec<Arc<StoredFile>> {
+        self.file.open_stored.lock().iter().filter_map(Weak::upgrade).filter(|stored| stored.is_open()).collect()
     }
 
-    pub fn with_inode(&self, inode: InodeName) -> impl Iterator<Item = Arc<StoredFile>> {
-        self.all().into_iter().filter(move |stored| stored.file.inode() == inode)
+    pub(crate) fn open_stored_with(&self, inode: InodeName) -> impl Iterator<Item = Arc<StoredFile>> {
+        self.all_open_stored().into_iter().filter(move |stored| stored.file.inode() == inode)
     }
 
     /// Returns whether the file holds an upload whose event is still to come.
-    pub fn is_unreported(&self, inode: InodeName) -> bool {
-        self.with_inode(inode).any(|stored| stored.is_unreported.load(Ordering::Acquire))
+    pub(crate) fn is_unreported(&self, inode: InodeName) -> bool {
+        self.open_stored_with(inode).any(|stored| stored.is_unreported.load(Ordering::Acquire))
     }
 
     /// Like [`Self::is_unreported`], but not for an exclusive creation.
-    pub fn is_unreported_draft(&self, inode: InodeName) -> bool {
-        self.is_unreported(inode) && self.with_inode(inode).any(|stored| stored.was_draft.load(Ordering::Acquire))
+    pub(crate) fn is_unreported_draft(&self, inode: InodeName) -> bool {
+        self.is_unreported(inode) && self.open_stored_with(inode).any(|stored| stored.was_draft.load(Ordering::Acquire))
     }
-}
 
-impl Mount {
     /// Updates the paths of the open files that a rename has moved.
     pub(crate) async fn follow_rename(&self, work: &Work, from: &VPath, to: &VPath) {
-        let written = Vec::from_iter(self.open_stored.all().into_iter().filter(|stored| stored.is_writable()));
+        let written = Vec::from_iter(self.all_open_stored().into_iter().filter(|stored| stored.is_writable()));
         if written.is_empty() {
             return;
         }

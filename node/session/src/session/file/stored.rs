@@ -64,7 +64,7 @@ impl StoredFile {
             is_removed: AtomicBool::new(false),
             synced: Mutex::default(),
         });
-        mount.open_stored.add(&stored);
+        mount.add_open_stored(&stored);
         stored
     }
 

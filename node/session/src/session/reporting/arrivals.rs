@@ -40,9 +40,8 @@ impl Mount {
         let guard = self.has_automations().then(|| self.session.lease_guard())?;
         let file = self.root.stat(path.as_bytes(), false, &guard).await.ok()?;
 
-        let has_draft =
-            !self.session.is_http() && self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes());
-        if has_draft || self.open_stored.is_unreported(file.inode) {
+        let has_draft = !self.session.is_http() && self.has_upload_to(path);
+        if has_draft || self.is_unreported(file.inode) {
             // Apply starts no job for what is no file.
             return Some(FileStat { kind: FileKind::Other, ..file });
         }

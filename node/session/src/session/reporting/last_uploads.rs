@@ -16,16 +16,25 @@ impl Mount {
             return;
         }
 
-        let mut recent = self.last_uploaded.lock();
+        let mut recent = self.reporting.last_uploaded.lock();
         if recent.len() == MAX_REMEMBERED_UPLOADS {
             recent.pop_front();
         }
         recent.push_back(path.clone());
     }
+
+    /// Returns the latest of these uploads that its client is about to rename to `path`.
+    pub(crate) fn successor_of(&self, path: &VPath) -> Option<VPath> {
+        let name = String::from_utf8_lossy(path.name()).to_lowercase();
+        let is_successor =
+            |last: &&VPath| *last != path && last.parent() == path.parent() && next_name(last).as_ref() == Some(&name);
+
+        self.reporting.last_uploaded.lock().iter().rev().find(is_successor).cloned()
+    }
 }
 
 /// Returns, in lower case, the name that an upload's client is about to give it, if its present name shows that.
-pub(crate) fn next_name(upload: &VPath) -> Option<String> {
+fn next_name(upload: &VPath) -> Option<String> {
     let name = String::from_utf8_lossy(upload.name()).to_lowercase();
     if is_temporary(&name) {
         return Some(final_name(&name));

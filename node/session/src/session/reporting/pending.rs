@@ -65,7 +65,7 @@ impl Mount {
         files.retain(|file| file.rewrite == Rewrite::Running(session));
 
         // Another handle of this session goes on writing.
-        if files.is_empty() || self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes()) {
+        if files.is_empty() || self.has_upload_to(path) {
             return;
         }
 

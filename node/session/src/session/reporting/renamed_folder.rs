@@ -77,7 +77,7 @@ impl Mount {
             (trail.arrival_at(&self.renamed(rename, path).path), file.ctime, path.as_bytes().to_vec())
         });
 
-        for (path, file) in files.iter().filter(|(_, file)| !self.open_stored.is_unreported(file.inode)) {
+        for (path, file) in files.iter().filter(|(_, file)| !self.is_unreported(file.inode)) {
             let event = FileEvent { size: file.size, ..self.renamed(rename, path) };
             let details = vec![Detail::FoundFor(None), Detail::Version(version_of(file, false))];
             let report = FileReport { event, details, owes_action: false };

@@ -124,7 +124,7 @@ impl Mount {
         };
         let (shown, size) = answer.unzip();
         if view != StatView::NoSize {
-            self.shown_sizes.set(&target, size.flatten());
+            self.resume.shown_sizes.set(&target, size.flatten());
         }
         shown.ok_or(FileError::NotFound)
     }
@@ -132,11 +132,11 @@ impl Mount {
     /// Returns the entries that a folder's listing shows for unfinished uploads, and remembers their sizes. Each entry
     /// takes the place of a stored file of its name.
     pub(crate) async fn kept_in(&self, work: &Work, path: &VPath, view: StatView) -> Result<Vec<DirEntry>, FileError> {
-        if self.own_notes(&self.session.state(), |_| true).is_empty() && !self.shown_sizes.any(|_| true) {
+        if self.own_notes(&self.session.state(), |_| true).is_empty() && !self.resume.shown_sizes.any(|_| true) {
             return Ok(Vec::new());
         }
         let folder = self.root.folder_name(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
-        self.shown_sizes.forget(|at| at.folder == credited_inode(folder));
+        self.resume.shown_sizes.forget(|at| at.folder == credited_inode(folder));
 
         let hides_stored = view == StatView::ResumeListing;
         let mut notes = self.current_notes(|at| at.folder == credited_inode(folder)).await;
@@ -151,7 +151,7 @@ impl Mount {
             };
             let Some((ShownStat { stat, .. }, size)) = answer else { continue };
             if view != StatView::NoSize {
-                self.shown_sizes.set(&noted.target, size);
+                self.resume.shown_sizes.set(&noted.target, size);
             }
             entries.push(DirEntry { stat, name: noted.target.name });
         }

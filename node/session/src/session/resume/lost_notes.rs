@@ -16,7 +16,7 @@ use crate::{StatView, VPath};
 impl Mount {
     /// Remembers a stat or a listing, after which an append may be a resume.
     pub(crate) fn note_shown_size(&self, view: StatView) {
-        self.has_shown_size.fetch_or(view != StatView::NoSize, Ordering::Relaxed);
+        self.resume.has_shown_size.fetch_or(view != StatView::NoSize, Ordering::Relaxed);
     }
 
     /// Adds to `found` what the notes at the name do not show.
@@ -37,7 +37,7 @@ impl Mount {
         }
 
         found.state.draft = Draft::Unknown;
-        if self.has_shown_size.load(Ordering::Relaxed) && found.state.last_size == LastSize::None {
+        if self.resume.has_shown_size.load(Ordering::Relaxed) && found.state.last_size == LastSize::None {
             found.state.last_size = LastSize::Fits;
         }
     }

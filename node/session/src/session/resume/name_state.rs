@@ -94,7 +94,7 @@ impl Mount {
             Some(cut) => Some(ShownSize::of_draft(cut, cut.length)),
             None => found.stored.as_ref().map(ShownSize::of_stored),
         };
-        found.state.last_size = match self.shown_sizes.get(target) {
+        found.state.last_size = match self.resume.shown_sizes.get(target) {
             None => LastSize::None,
             shown if shown == content => LastSize::Fits,
             Some(_) => LastSize::OfOtherContent,
@@ -110,7 +110,7 @@ impl Mount {
     /// Forgets the size that an accepted OPEN has used. A wrong one stays, because a client may repeat its request.
     pub(crate) fn forget_size(&self, found: &Found) {
         if found.state.last_size == LastSize::Fits {
-            self.shown_sizes.forget(|at| Some(at) == found.target.as_ref());
+            self.resume.shown_sizes.forget(|at| Some(at) == found.target.as_ref());
         }
     }
 
@@ -146,7 +146,7 @@ impl Mount {
 
         // The clients that resume from listings download until the data ends.
         let mut name = NameState::default();
-        let has_drafts_size = self.shown_sizes.get(&target).is_some_and(|shown| shown.is_of_draft());
+        let has_drafts_size = self.resume.shown_sizes.get(&target).is_some_and(|shown| shown.is_of_draft());
         if has_drafts_size && !self.session.connection.resumes_from_listings() {
             name.last_size = LastSize::OfOtherContent;
         }

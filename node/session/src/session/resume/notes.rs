@@ -37,7 +37,7 @@ impl Mount {
     /// Returns the folder and name that an upload to `path` would write, following a final symlink. Returns `None` if
     /// no unfinished upload is known by that name.
     pub(super) async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
-        if self.session.state().noted_uploads(self.account_id).is_empty() && !self.shown_sizes.any(|_| true) {
+        if self.session.state().noted_uploads(self.account_id).is_empty() && !self.resume.shown_sizes.any(|_| true) {
             return Ok(None);
         }
         self.noted_target(work, self.real_path(work, path).await.as_ref().unwrap_or(path)).await
@@ -47,7 +47,7 @@ impl Mount {
     /// without accessing the storage, if no known upload has that file name.
     async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
         let is_named = |target: &UploadTarget| target.name == path.name();
-        if !self.shown_sizes.any(is_named)
+        if !self.resume.shown_sizes.any(is_named)
             && self.own_notes(&self.session.state(), |noted| is_named(&noted.target)).is_empty()
         {
             return Ok(None);
@@ -93,7 +93,7 @@ impl Mount {
         at: impl Fn(&UploadTarget) -> bool,
         is_meant: impl Fn(&NotedUpload) -> bool,
     ) -> Result<bool, FileError> {
-        self.shown_sizes.forget(&at);
+        self.resume.shown_sizes.forget(&at);
         let state = self.session.state();
         let notes = self.own_notes(&state, |noted| at(&noted.target) && is_meant(noted));
         for noted in &notes {

@@ -18,7 +18,7 @@ const MAX_SHOWN: usize = 1_024;
 
 /// The last size that the client was given for a name.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct ShownSize {
+pub(super) struct ShownSize {
     content: Content,
     length: u64,
 }
@@ -45,7 +45,7 @@ impl ShownSize {
 }
 
 #[derive(Default)]
-pub(crate) struct ShownSizes(Mutex<VecDeque<(UploadTarget, ShownSize, Instant)>>);
+pub(super) struct ShownSizes(Mutex<VecDeque<(UploadTarget, ShownSize, Instant)>>);
 
 impl ShownSizes {
     fn all(&self) -> MutexGuard<'_, VecDeque<(UploadTarget, ShownSize, Instant)>> {

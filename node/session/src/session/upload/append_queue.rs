@@ -27,6 +27,11 @@ pub(crate) struct AppendTurn {
 }
 
 impl Mount {
+    /// Remembers the size that a STAT has given, if any. The client's next append may resume from it.
+    pub(crate) fn note_stat(&self, path: VPath, size: Option<u64>) {
+        *self.upload.last_stat.lock() = size.map(|size| (path, size));
+    }
+
     /// Waits until the account's earlier appends to `path` have ended. Returns `None` if there can be no queue.
     pub(crate) async fn await_append_turn(&self, work: &Work, path: &VPath) -> Result<Option<AppendTurn>, FileError> {
         if self.session.state().feature_level() < APPEND_QUEUES {
@@ -43,7 +48,7 @@ impl Mount {
             return Err(FileError::Invalid("too many files are being written here: try again".into()));
         }
 
-        let last_stat = self.last_stat.lock().take().filter(|(asked, _)| asked == path);
+        let last_stat = self.upload.last_stat.lock().take().filter(|(asked, _)| asked == path);
         if !turn.is_first(&self.session.state(), &target) {
             turn.size_before_wait = last_stat.map(|(_, size)| size);
         }

@@ -17,7 +17,6 @@ use super::stage::stage_copy;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::mount::{Change, Mount, RenameGuard, side_path};
-use crate::session::reporting::next_name;
 use crate::{FileError, VPath};
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -111,18 +110,14 @@ impl Mount {
         }
 
         // A client sends many writes at once, and only the first makes the copy.
-        let _alone = self.keeping.lock().await;
+        let _alone = self.upload.keeping.lock().await;
         if is_at_risk() { self.keep_for_jobs(work, path, loss).await } else { Ok(()) }
     }
 
     /// Like [`Self::keep_for_jobs`], if the removal makes way for one of the session's last uploads. WinSCP, lftp and
     /// Spring Integration remove the old file before they rename the new one.
     pub(crate) async fn keep_before_removal(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
-        let name = String::from_utf8_lossy(path.name()).to_lowercase();
-        let is_successor =
-            |last: &&VPath| *last != path && last.parent() == path.parent() && next_name(last).as_ref() == Some(&name);
-
-        let Some(successor) = self.last_uploaded.lock().iter().rev().find(is_successor).cloned() else { return Ok(()) };
+        let Some(successor) = self.successor_of(path) else { return Ok(()) };
         if self.pending_files(path).is_empty() {
             return Ok(());
         }

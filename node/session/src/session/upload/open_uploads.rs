@@ -14,18 +14,23 @@ use crate::session::mount::Mount;
 
 impl Mount {
     pub(crate) fn add_upload(&self, upload: Arc<Upload>) -> Arc<Upload> {
-        self.uploads.lock().push(Arc::clone(&upload));
+        self.upload.unpublished.lock().push(Arc::clone(&upload));
         upload
     }
 
     /// Forgets an upload that was published or discarded.
     pub(crate) fn remove_upload(&self, upload: &Upload) {
-        let mut uploads = self.uploads.lock();
+        let mut uploads = self.upload.unpublished.lock();
         uploads.retain(|known| !std::ptr::eq(Arc::as_ptr(known), upload));
     }
 
     pub(crate) fn all_uploads(&self) -> Vec<Arc<Upload>> {
-        self.uploads.lock().clone()
+        self.upload.unpublished.lock().clone()
+    }
+
+    /// Returns whether an unpublished upload is meant for exactly this path. Uploads by HTTP count too.
+    pub(crate) fn has_upload_to(&self, path: &VPath) -> bool {
+        self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes())
     }
 
     /// Returns the session's unpublished upload at `path`, following symlinks. HTTP requests see none, because they
@@ -51,7 +56,7 @@ impl Mount {
     }
 
     fn sees_uploads(&self) -> bool {
-        !self.session.is_http() && !self.uploads.lock().is_empty()
+        !self.session.is_http() && !self.upload.unpublished.lock().is_empty()
     }
 
     /// Returns whether the folder at `path` holds one of the session's unpublished uploads.

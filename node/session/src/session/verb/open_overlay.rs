@@ -76,7 +76,7 @@ async fn stage_over(mount: &Mount, change: &Change<'_>, edit: &InPlaceFile) -> R
 
     // The session's other handles must see each write at once.
     let has_draft = mount.find_upload(change, path).await?.is_some();
-    let is_alone = !has_draft && mount.open_stored.with_inode(edit.stored.file.inode()).count() == 1;
+    let is_alone = !has_draft && mount.open_stored_with(edit.stored.file.inode()).count() == 1;
     let old = mount.stored_at(change, path, true).await?;
     let old = old.filter(|old| old.inode == edit.stored.file.inode() && is_alone).ok_or(FileError::NotFound)?;
 

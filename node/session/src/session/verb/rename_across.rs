@@ -102,7 +102,7 @@ impl<'a> Side<'a> {
             .may_use(path.name(), NameUse::Move(FileKind::File), &mut || Ok(folder.as_bytes().to_vec()))
             .map_err(|error| mount.failure(error))?;
         let has_draft = mount.find_upload(work, path).await?.is_some();
-        if has_draft || found.as_ref().is_some_and(|found| mount.open_stored.is_unreported_draft(found.inode)) {
+        if has_draft || found.as_ref().is_some_and(|found| mount.is_unreported_draft(found.inode)) {
             return Err(FileError::Unsupported("renaming into or out of a virtual folder before CLOSE"));
         }
         Ok(Side { mount, path, rights, found, change: mount.begin_change(work).await? })

@@ -45,7 +45,7 @@ async fn with_permission(
     }
     if view == StatView::SftpStat {
         let sized = shown.as_ref().ok().filter(|shown| shown.size_withheld.is_none());
-        *mount.last_stat.lock() = sized.map(|shown| (path, shown.stat.size));
+        mount.note_stat(path, sized.map(|shown| shown.stat.size));
     }
     shown
 }

@@ -17,7 +17,7 @@ pub(crate) struct CheckpointTimer(Mutex<VecDeque<(Instant, Weak<Upload>)>>);
 
 impl Mount {
     pub(crate) fn plan_checkpoints(&self, upload: &Arc<Upload>) {
-        let mut planned = self.checkpoint_timer.0.lock();
+        let mut planned = self.upload.checkpoint_timer.0.lock();
         if planned.is_empty() {
             let mount = self.clone();
             tokio::spawn(async move {
@@ -39,7 +39,7 @@ impl Mount {
 
     /// Returns the time at which the next upload is due.
     fn start_due_checkpoints(&self) -> Option<Instant> {
-        let mut planned = self.checkpoint_timer.0.lock();
+        let mut planned = self.upload.checkpoint_timer.0.lock();
         while let Some((_, upload)) = planned.pop_front_if(|(due, _)| *due <= Instant::now()) {
             if let Some(upload) = upload.upgrade() {
                 upload.spawn_checkpoints(self, self.config().keep_after);
