@@ -19,6 +19,25 @@ use std::sync::atomic::AtomicBool;
 pub(crate) use name_state::Found;
 pub(crate) use notes::{replaced_file, target_of};
 
+use crate::session::mount::Mount;
+
+/// The unfinished uploads that the Raft log knows of in one mount, as a session sees them.
+pub(crate) struct Resumes<'a> {
+    mount: &'a Mount,
+}
+
+impl Mount {
+    pub(crate) fn resumes(&self) -> Resumes<'_> {
+        Resumes { mount: self }
+    }
+}
+
+impl Resumes<'_> {
+    fn shown_sizes(&self) -> &shown::ShownSizes {
+        &self.mount.resume.shown_sizes
+    }
+}
+
 /// What a session remembers, in one mount, of the sizes that its client may resume from.
 #[derive(Default)]
 pub(crate) struct PerMount {

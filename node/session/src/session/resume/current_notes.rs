@@ -3,8 +3,8 @@
 use flotilla_model::{NotedUpload, SessionId, State, UploadOrigin, UploadTarget};
 use futures::future::join_all;
 
+use super::Resumes;
 use super::notes::BARRIER_TIMEOUT;
-use crate::session::mount::Mount;
 
 /// What is known of the other sessions that write the drafts.
 struct Writers {
@@ -12,7 +12,7 @@ struct Writers {
     stalled: Vec<SessionId>,
 }
 
-impl Mount {
+impl Resumes<'_> {
     /// Returns the unexpired notes of the user's unfinished uploads whose target matches `at`, oldest first. If an
     /// uploading session's client is dead, first waits for that session to end.
     pub(super) async fn current_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
@@ -31,42 +31,47 @@ impl Mount {
 
     fn unexpired_notes(&self, state: &State, at: &impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
         self.own_notes(state, |noted| {
-            at(&noted.target) && self.sees(noted) && !state.is_expired(self.account_id, noted)
+            at(&noted.target) && self.sees(noted) && !state.is_expired(self.mount.account_id, noted)
         })
     }
 
     /// Returns whether the remaining writers are known to be alive.
     async fn await_dead_writers(&self, at: &impl Fn(&UploadTarget) -> bool) -> bool {
-        if self.unexpired_notes(&self.session.state(), at).iter().all(|noted| noted.writer == Some(self.session.id)) {
+        if self
+            .unexpired_notes(&self.mount.session.state(), at)
+            .iter()
+            .all(|noted| noted.writer == Some(self.mount.session.id))
+        {
             return true;
         }
 
         // Another node may have just ended a note. Without a quorum the note counts, which is the safe side.
-        let _ = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
+        let _ = self.mount.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
         let writers = |state: &State| {
             self.unexpired_notes(state, at).iter().filter_map(|noted| state.living_writer(noted)).collect()
         };
-        self.session.await_dead_sessions(writers).await
+        self.mount.session.await_dead_sessions(writers).await
     }
 
     /// Waits until the client of each running replacement sends something or has stalled.
     async fn stalled_writers(&self, at: &impl Fn(&UploadTarget) -> bool) -> Vec<SessionId> {
-        let state = self.session.state();
+        let state = self.mount.session.state();
         let mut questions = Vec::new();
         for noted in self.unexpired_notes(&state, at) {
             let Some(writer) = state.living_writer(&noted) else { continue };
 
             // At a free name, a running draft and a cut one without a part give the same answers.
-            if writer != self.session.id && noted.origin != UploadOrigin::FreeName {
-                questions
-                    .push(async move { self.session.services.cluster.has_stalled(writer).await.then_some(writer) });
+            if writer != self.mount.session.id && noted.origin != UploadOrigin::FreeName {
+                questions.push(async move {
+                    self.mount.session.services.cluster.has_stalled(writer).await.then_some(writer)
+                });
             }
         }
         join_all(questions).await.into_iter().flatten().collect()
     }
 
     fn notes_in_force(&self, at: &impl Fn(&UploadTarget) -> bool, writers: &Writers) -> Vec<NotedUpload> {
-        let state = self.session.state();
+        let state = self.mount.session.state();
         let mut notes = self.unexpired_notes(&state, at);
         for noted in &mut notes {
             let has_stalled = noted.writer.take_if(|writer| writers.stalled.contains(writer)).is_some();

@@ -3,9 +3,9 @@
 use flotilla_model::NotedUpload;
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName};
 
+use super::Resumes;
 use super::notes::replaced_file;
 use super::shown::ShownSize;
-use crate::session::mount::Mount;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, Replacement, ShownStat, StatView, VPath};
 
@@ -31,11 +31,11 @@ fn without_size(stored: FileStat, why: Replacement) -> ShownStat {
     ShownStat { stat: FileStat { size: 0, ..stored }, size_withheld: Some(why) }
 }
 
-impl Mount {
+impl Resumes<'_> {
     /// Returns the number of bytes from which the upload `noted` can be resumed. Returns `None` if the upload still
     /// runs or has failed.
     pub(super) fn kept_length(&self, noted: &NotedUpload) -> Option<u64> {
-        (self.session.state().living_writer(noted).is_none() && !noted.has_failed()).then_some(noted.length)
+        (self.mount.session.state().living_writer(noted).is_none() && !noted.has_failed()).then_some(noted.length)
     }
 
     /// Like [`Self::kept_length`], at a name that holds `stored`. An upload cannot be resumed over a later file,
@@ -49,7 +49,7 @@ impl Mount {
 
     /// Returns whether `stored` is a file that a noted upload to its name would replace.
     pub(super) fn is_replaceable(&self, stored: &FileStat) -> bool {
-        stored.kind == FileKind::File && self.session.log_supports_replacements()
+        stored.kind == FileKind::File && self.mount.session.log_supports_replacements()
     }
 
     /// Returns the answer for a name without a stored file. Every view shows the part, if there is one.
@@ -60,11 +60,12 @@ impl Mount {
         noted: &NotedUpload,
     ) -> Result<Option<Answer>, FileError> {
         let Some(length) = self.kept_length(noted).filter(|length| *length > 0) else { return Ok(None) };
-        let folder = self.root.stat(path.parent().as_bytes(), true, &work.guard).await;
-        let folder = folder.map_err(|error| self.failure(error))?;
+        let folder = self.mount.root.stat(path.parent().as_bytes(), true, &work.guard).await;
+        let folder = folder.map_err(|error| self.mount.failure(error))?;
 
         // The portal lists a part as an interrupted upload, and not as a file.
-        let seconds = if self.session.is_http() { (noted.modified.0 / 1_000).cast_signed() } else { PART_TIME_SECONDS };
+        let seconds =
+            if self.mount.session.is_http() { (noted.modified.0 / 1_000).cast_signed() } else { PART_TIME_SECONDS };
         let stat = part_stat(length, FileStat { atime: (seconds, 0), mtime: (seconds, 0), ..folder });
         Ok(Some((stat, Some(ShownSize::of_draft(noted, length)))))
     }
@@ -73,8 +74,8 @@ impl Mount {
     fn show_replaced(&self, path: &VPath, noted: &NotedUpload, stored: FileStat, view: StatView) -> Answer {
         let of_stored = Some(ShownSize::of_stored(&stored));
         // curl asks for a download's size after its OPEN.
-        let sent = self.client_path(path).to_log_string();
-        let is_read = self.session.transfers().iter().any(|(_, open)| !open.upload && open.path == sent);
+        let sent = self.mount.client_path(path).to_log_string();
+        let is_read = self.mount.session.transfers().iter().any(|(_, open)| !open.upload && open.path == sent);
         if is_read || !self.is_replaceable(&stored) {
             return (stored.into(), of_stored);
         }
@@ -124,7 +125,7 @@ impl Mount {
         };
         let (shown, size) = answer.unzip();
         if view != StatView::NoSize {
-            self.resume.shown_sizes.set(&target, size.flatten());
+            self.shown_sizes().set(&target, size.flatten());
         }
         shown.ok_or(FileError::NotFound)
     }
@@ -132,11 +133,16 @@ impl Mount {
     /// Returns the entries that a folder's listing shows for unfinished uploads, and remembers their sizes. Each entry
     /// takes the place of a stored file of its name.
     pub(crate) async fn kept_in(&self, work: &Work, path: &VPath, view: StatView) -> Result<Vec<DirEntry>, FileError> {
-        if self.own_notes(&self.session.state(), |_| true).is_empty() && !self.resume.shown_sizes.any(|_| true) {
+        if self.own_notes(&self.mount.session.state(), |_| true).is_empty() && !self.shown_sizes().any(|_| true) {
             return Ok(Vec::new());
         }
-        let folder = self.root.folder_name(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
-        self.resume.shown_sizes.forget(|at| at.folder == credited_inode(folder));
+        let folder = self
+            .mount
+            .root
+            .folder_name(path.as_bytes(), &work.guard)
+            .await
+            .map_err(|error| self.mount.failure(error))?;
+        self.shown_sizes().forget(|at| at.folder == credited_inode(folder));
 
         let hides_stored = view == StatView::ResumeListing;
         let mut notes = self.current_notes(|at| at.folder == credited_inode(folder)).await;
@@ -145,13 +151,13 @@ impl Mount {
         for noted in notes {
             entries.retain(|earlier| earlier.name != noted.target.name);
             let path = path.join(&noted.target.name);
-            let answer = match self.stored_at(work, &path, false).await? {
+            let answer = match self.mount.stored_at(work, &path, false).await? {
                 Some(stored) => hides_stored.then(|| self.show_replaced(&path, &noted, stored, view)),
                 None => self.show_at_free_name(work, &path, &noted).await?,
             };
             let Some((ShownStat { stat, .. }, size)) = answer else { continue };
             if view != StatView::NoSize {
-                self.resume.shown_sizes.set(&noted.target, size);
+                self.shown_sizes().set(&noted.target, size);
             }
             entries.push(DirEntry { stat, name: noted.target.name });
         }
@@ -160,7 +166,7 @@ impl Mount {
 
     /// Replaces a `NotFound` with a clearer error if an interrupted upload has that path.
     pub(crate) async fn explain(&self, work: &Work, path: &VPath, failure: FileError) -> FileError {
-        let view = if self.session.is_http() { StatView::Stored } else { StatView::NoSize };
+        let view = if self.mount.session.is_http() { StatView::Stored } else { StatView::NoSize };
         let kept = self.show(work, path, view, async { Err(failure) }).await;
         kept.map_or_else(|failure| failure, |kept| interrupted(kept.stat.size))
     }

@@ -7,16 +7,15 @@ use flotilla_drafts::{Draft, LastSize};
 use flotilla_model::{NotedUpload, State, UploadOrigin};
 use flotilla_vfs::FileStat;
 
-use super::Found;
+use super::{Found, Resumes};
 use crate::session::credited_inode;
-use crate::session::mount::Mount;
 use crate::storages::breaks::is_older;
 use crate::{StatView, VPath};
 
-impl Mount {
+impl Resumes<'_> {
     /// Remembers a stat or a listing, after which an append may be a resume.
     pub(crate) fn note_shown_size(&self, view: StatView) {
-        self.resume.has_shown_size.fetch_or(view != StatView::NoSize, Ordering::Relaxed);
+        self.mount.resume.has_shown_size.fetch_or(view != StatView::NoSize, Ordering::Relaxed);
     }
 
     /// Adds to `found` what the notes at the name do not show.
@@ -37,25 +36,25 @@ impl Mount {
         }
 
         found.state.draft = Draft::Unknown;
-        if self.resume.has_shown_size.load(Ordering::Relaxed) && found.state.last_size == LastSize::None {
+        if self.mount.resume.has_shown_size.load(Ordering::Relaxed) && found.state.last_size == LastSize::None {
             found.state.last_size = LastSize::Fits;
         }
     }
 
     /// Returns whether `stored` may be a copy of the file that an unfinished upload was to replace.
     pub(super) fn is_copy_of_replaced(&self, path: &VPath, stored: &FileStat) -> bool {
-        let state = self.session.state();
+        let state = self.mount.session.state();
         let is_meant = |noted: &NotedUpload| noted.target.name == path.name() && self.is_copy_of(&state, noted, stored);
         stored.size > 0 && !self.own_notes(&state, is_meant).is_empty()
     }
 
     fn is_copy_of(&self, state: &State, noted: &NotedUpload, stored: &FileStat) -> bool {
         let UploadOrigin::Over(old) = noted.origin else { return false };
-        if old.size != stored.size || state.is_expired(self.account_id, noted) {
+        if old.size != stored.size || state.is_expired(self.mount.account_id, noted) {
             return false;
         }
 
-        let last_copy = state.last_copy(&self.location().storage);
+        let last_copy = state.last_copy(&self.mount.location().storage);
         if last_copy.is_some_and(|last| noted.modified <= last.wall && is_older(stored, last.wall)) {
             return true;
         }
@@ -66,7 +65,7 @@ impl Mount {
     }
 
     fn may_have_lost_note(&self, stored: &FileStat) -> bool {
-        let state = self.session.state();
+        let state = self.mount.session.state();
         let Some(loss) = state.last_loss() else { return false };
         let end_ms = loss.time.0.saturating_add(self.note_lifetime_ms());
         state.time().0 < end_ms && is_older(stored, loss.wall)

@@ -4,10 +4,10 @@ use flotilla_drafts::{Draft, Flags, LastSize, NameState, Refusal, Start, decide}
 use flotilla_model::{NotedUpload, Permission, SecretDigest, UploadMode, UploadTarget};
 use flotilla_vfs::{FileStat, VfsError};
 
+use super::Resumes;
 use super::notes::BARRIER_TIMEOUT;
 use super::shown::ShownSize;
 use crate::session::Work;
-use crate::session::mount::Mount;
 use crate::{Continuation, FileError, OpenFlags, VPath};
 
 /// What an OPEN finds at its name.
@@ -46,7 +46,7 @@ impl OpenFlags {
     }
 }
 
-impl Mount {
+impl Resumes<'_> {
     /// Returns what an OPEN for writing finds at `path`. `stored` is the file that the caller has seen there.
     pub(crate) async fn find_for_writing(
         &self,
@@ -68,15 +68,15 @@ impl Mount {
         }
 
         found.state.stored = found.stored.as_ref().map(|stored| stored.size);
-        found.state.uploads_in_place = self.upload_mode() == UploadMode::Direct;
+        found.state.uploads_in_place = self.mount.upload_mode() == UploadMode::Direct;
         Ok(found)
     }
 
     async fn find_draft(&self, work: &Work, path: &VPath, found: &mut Found) -> Result<(), FileError> {
-        if found.stored.is_some() && self.session.log_supports_replacements() {
+        if found.stored.is_some() && self.mount.session.log_supports_replacements() {
             // A node that lags would miss the note of a replacement, and let the client write into the old file.
-            let caught_up = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
-            self.session.check()?;
+            let caught_up = self.mount.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
+            self.mount.session.check()?;
             caught_up.map_err(|why| FileError::Unavailable(why.to_string()))?;
         }
 
@@ -85,7 +85,7 @@ impl Mount {
         let noted = self.note_for_resume(target).await;
 
         // Another session may have finished its upload during the search for notes.
-        found.stored = self.stored_at(work, path, true).await?;
+        found.stored = self.mount.stored_at(work, path, true).await?;
         let noted = noted.filter(|_| found.stored.as_ref().is_none_or(|stored| self.is_replaceable(stored)));
         found.state.draft = self.draft_of(noted.as_ref(), found.stored.as_ref());
 
@@ -94,7 +94,7 @@ impl Mount {
             Some(cut) => Some(ShownSize::of_draft(cut, cut.length)),
             None => found.stored.as_ref().map(ShownSize::of_stored),
         };
-        found.state.last_size = match self.resume.shown_sizes.get(target) {
+        found.state.last_size = match self.shown_sizes().get(target) {
             None => LastSize::None,
             shown if shown == content => LastSize::Fits,
             Some(_) => LastSize::OfOtherContent,
@@ -110,7 +110,7 @@ impl Mount {
     /// Forgets the size that an accepted OPEN has used. A wrong one stays, because a client may repeat its request.
     pub(crate) fn forget_size(&self, found: &Found) {
         if found.state.last_size == LastSize::Fits {
-            self.resume.shown_sizes.forget(|at| Some(at) == found.target.as_ref());
+            self.shown_sizes().forget(|at| Some(at) == found.target.as_ref());
         }
     }
 
@@ -132,7 +132,7 @@ impl Mount {
     /// Fails a download of a stored file if the client may hold a draft's size, because it would cut its copy short.
     pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         // An HTTP response states the size of the file that it sends.
-        if self.session.is_http() {
+        if self.mount.session.is_http() {
             return Ok(());
         }
         let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
@@ -140,18 +140,18 @@ impl Mount {
         // The first look spares other downloads the wait for the cluster.
         let mut noted = None;
         let is_part = |noted: &NotedUpload| noted.target == target && self.kept_length(noted) > Some(0);
-        if !self.own_notes(&self.session.state(), is_part).is_empty() {
+        if !self.own_notes(&self.mount.session.state(), is_part).is_empty() {
             noted = self.current_notes(|at| *at == target).await.pop();
         }
 
         // The clients that resume from listings download until the data ends.
         let mut name = NameState::default();
-        let has_drafts_size = self.resume.shown_sizes.get(&target).is_some_and(|shown| shown.is_of_draft());
-        if has_drafts_size && !self.session.connection.resumes_from_listings() {
+        let has_drafts_size = self.shown_sizes().get(&target).is_some_and(|shown| shown.is_of_draft());
+        if has_drafts_size && !self.mount.session.connection.resumes_from_listings() {
             name.last_size = LastSize::OfOtherContent;
         }
 
-        let stored = self.stored_at(work, path, true).await?;
+        let stored = self.mount.stored_at(work, path, true).await?;
         name.draft = self.draft_of(noted.as_ref(), stored.as_ref());
         name.stored = stored.filter(|stored| self.is_replaceable(stored)).map(|stored| stored.size);
         if decide(Flags { read: true, ..Flags::default() }, name, Start::Never) == Err(Refusal::WrongSize) {
@@ -162,10 +162,10 @@ impl Mount {
 
     /// Fails if a cut draft stands for the file, because a new size would go to the stored one.
     pub(crate) async fn check_resizable(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
-        let rights = self.authorize(work, &path.parent(), &[Permission::Overwrite])?;
-        let stored = match self.root.stat(path.as_bytes(), true, &rights.guard()).await {
+        let rights = self.mount.authorize(work, &path.parent(), &[Permission::Overwrite])?;
+        let stored = match self.mount.root.stat(path.as_bytes(), true, &rights.guard()).await {
             Err(VfsError::NotFound) => None,
-            found => Some(found.map_err(|error| self.failure(error))?),
+            found => Some(found.map_err(|error| self.mount.failure(error))?),
         };
 
         let found = self.find_for_writing(work, path, OpenFlags::default(), stored).await?;

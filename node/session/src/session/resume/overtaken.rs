@@ -6,17 +6,17 @@
 use flotilla_model::command::NoteStep;
 use flotilla_model::{NotedUpload, UploadTarget};
 
+use super::Resumes;
 use super::notes::replaced_file;
 use crate::session::Work;
-use crate::session::mount::Mount;
 use crate::{FileError, VPath};
 
-impl Mount {
+impl Resumes<'_> {
     /// Discards the parts that the file at `path` has overtaken. Call it before that file leaves its name, because
     /// another program or an edit may have made it.
     pub(crate) async fn fail_overtaken_parts(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let Some(target) = self.target_with_part(work, path).await? else { return Ok(()) };
-        let Some(stored) = self.stored_at(work, path, false).await? else { return Ok(()) };
+        let Some(stored) = self.mount.stored_at(work, path, false).await? else { return Ok(()) };
 
         self.fail_parts(&target, |noted| noted.is_overtaken_by(replaced_file(&stored))).await
     }
@@ -32,8 +32,8 @@ impl Mount {
             }
 
             // Apply refuses this if a session has resumed the part meanwhile.
-            if self.note(&part.file, NoteStep::DropPart { has_failed: true }).await? {
-                self.delete_part(&part.file).await?;
+            if self.mount.note(&part.file, NoteStep::DropPart { has_failed: true }).await? {
+                self.mount.delete_part(&part.file).await?;
             }
         }
         Ok(())
@@ -50,12 +50,12 @@ impl Mount {
     /// Returns the account's cut uploads with this file name. The portal's are left out, because a tag names their
     /// content.
     fn parts_named(&self, name: &[u8]) -> Vec<NotedUpload> {
-        if !self.session.log_supports_replacements() {
+        if !self.mount.session.log_supports_replacements() {
             return Vec::new();
         }
 
-        let state = self.session.state();
-        let named = state.resumable_uploads(self.account_id).filter(|noted| noted.target.name == name);
+        let state = self.mount.session.state();
+        let named = state.resumable_uploads(self.mount.account_id).filter(|noted| noted.target.name == name);
         named.filter(|noted| noted.tag().is_none() && state.living_writer(noted).is_none()).cloned().collect()
     }
 }

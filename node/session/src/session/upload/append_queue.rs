@@ -39,7 +39,9 @@ impl Mount {
         }
 
         let real_path = if self.root.has_objects() { None } else { self.real_path(work, path).await.ok() };
-        let Some(target) = self.target_at(work, real_path.as_ref().unwrap_or(path)).await? else { return Ok(None) };
+        let Some(target) = self.resumes().target_at(work, real_path.as_ref().unwrap_or(path)).await? else {
+            return Ok(None);
+        };
 
         let note_name = format!("append:{}:{}", self.session.id, self.session.next_handle());
         let mut turn = AppendTurn { mount: self.clone(), note_name, size_before_wait: None };

@@ -41,7 +41,7 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     drop(guard);
     settle(Some(charge));
     change.account.mark();
-    mount.end_notes_at(&work, &to).await?;
+    mount.resumes().end_notes_at(&work, &to).await?;
     mount.before_answer(&work).await?;
     mount.report_command(FileVerb::Hardlink, &from, Some(&to)).await
 }

@@ -24,7 +24,7 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     let made = change.root().make_dir(path.as_bytes(), mode, durability, &rights.guard()).await;
     mount.end_upload_series();
     made.map_err(|error| mount.failure(error))?;
-    mount.end_notes_at(&work, &path).await?;
+    mount.resumes().end_notes_at(&work, &path).await?;
     mount.report_command(FileVerb::Mkdir, &path, None).await
 }
 

@@ -23,10 +23,10 @@ async fn run(session: &Session, path: &[u8], view: StatView) -> Result<Box<dyn O
     user.check_name(&path, b"", NameAccess::Look)?;
     let handle = session.take_handle()?;
     let mounted = session.mount_entries(&mount.client_path(&path))?;
-    mount.note_shown_size(view);
+    mount.resumes().note_shown_size(view);
     let lists_drafts = matches!(view, StatView::PartsListing | StatView::ResumeListing);
     let (dir, mut kept) = match mount.root.open_dir(path.as_bytes(), &rights.guard()).await {
-        Ok(dir) if lists_drafts => (Some(dir), mount.kept_in(&work, &path, view).await?),
+        Ok(dir) if lists_drafts => (Some(dir), mount.resumes().kept_in(&work, &path, view).await?),
         Ok(dir) => (Some(dir), Vec::new()),
         Err(VfsError::NotFound | VfsError::NotDirectory) if !mounted.is_empty() && !path.is_root() => {
             (None, Vec::new())

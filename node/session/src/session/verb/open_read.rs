@@ -26,13 +26,13 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
             return Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, None), flags, handle));
         }
     }
-    mount.check_readable(work, &path).await?;
+    mount.resumes().check_readable(work, &path).await?;
     // A file that is removed while it is open is credited at its CLOSE, so a reader needs the account too.
     mount.enter_account(work).await?;
     let opened = mount.open_to_read(&path, &rights.guard()).await;
     let file = match opened {
         Ok(file) => file,
-        Err(error) => return Err(mount.explain(work, &path, mount.failure(error)).await),
+        Err(error) => return Err(mount.resumes().explain(work, &path, mount.failure(error)).await),
     };
     let target = mount.target_unless_same(&path, file.real_path());
     let (file, stat) = mount.note_inode_and_stat(work, file).await?;

@@ -45,7 +45,7 @@ pub(super) async fn begin(
         resume::run(mount, change, rights, &path, part, found.stored.as_ref()).await?
     } else {
         if !replaces {
-            mount.end_earlier_notes_at(change, &path).await?;
+            mount.resumes().end_earlier_notes_at(change, &path).await?;
         }
 
         // The search for notes may have looked again, and found something else.

@@ -49,15 +49,15 @@ pub(super) async fn run(
         return Err(FileError::Exists);
     }
 
-    let mut found = mount.find_for_writing(work, &path, flags, stored).await?;
-    mount.add_lost_notes(&path, &mut found);
+    let mut found = mount.resumes().find_for_writing(work, &path, flags, stored).await?;
+    mount.resumes().add_lost_notes(&path, &mut found);
     let action = decide(flags.into(), found.state, flags.start())?;
     if let Some(turn) = turn.as_ref().filter(|_| action != Action::Continue) {
         turn.check_size(found.state.stored)?;
     }
     let kind = kind.or(found.stored.as_ref().map(|_| ExistingKind::File));
     let rights = authorize(mount, work, &path, flags.read && (kind.is_some() || action == Action::Continue), kind)?;
-    mount.forget_size(&found);
+    mount.resumes().forget_size(&found);
     if let Some(stored) = &found.stored {
         mount.report_placeholder(&path, stored).await?;
     }
@@ -209,7 +209,7 @@ async fn exclusive(
         }
     };
     settle(Some(charge));
-    mount.end_notes_at(change, &path).await?;
+    mount.resumes().end_notes_at(change, &path).await?;
     let is_written_in_place = flags.write && mount.edits_in_place();
     if !is_written_in_place && mount.config().durability == Durability::Close {
         // Sync now, because nothing is written to this file and its CLOSE syncs nothing.

@@ -36,7 +36,7 @@ impl Session {
             Some(_) => return Ok(UploadPlan { offset: 0, replaces: true }),
         }
         mount.check_size(size)?;
-        let offset = mount.tagged_part(&work, &path, tag).await?.map_or(0, |kept| kept.length);
+        let offset = mount.resumes().tagged_part(&work, &path, tag).await?.map_or(0, |kept| kept.length);
         let room = mount.enter_account(&work).await?.remaining_quota().bytes;
         // Only a reservation counts what removals, other nodes and kept parts would give back.
         if offset == 0 && room.is_some_and(|room| size > room.left) {
@@ -54,7 +54,7 @@ impl Session {
         let (mount, folder) = self.resolve(folder).await?;
         let (work, user) = (mount.begin().await?, mount.user()?);
         mount.authorize_resolved(&work, &folder, &[Permission::List]).await?;
-        let mut kept = mount.kept_in(&work, &folder, StatView::NoSize).await?;
+        let mut kept = mount.resumes().kept_in(&work, &folder, StatView::NoSize).await?;
         kept.retain(|entry| user.check_name(&folder, &entry.name, NameAccess::Look).is_ok());
         Ok(kept)
     }

@@ -52,16 +52,16 @@ async fn rename_stored(
     }
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
-    mount.fail_overtaken_parts(work, from).await?;
+    mount.resumes().fail_overtaken_parts(work, from).await?;
     if from != to {
         mount.keep_before_rename(work, to).await?;
     }
     if let Err(failure) = replace(mount, &change, rights, [from, to], replaced).await {
-        return Err(mount.explain(work, from, failure).await);
+        return Err(mount.resumes().explain(work, from, failure).await);
     }
     if from != to {
         mount.follow_rename(work, from, to).await;
-        mount.end_notes_at(work, to).await?;
+        mount.resumes().end_notes_at(work, to).await?;
     }
     mount.before_answer(work).await?;
     mount.report_command(FileVerb::Rename, from, Some(to)).await

@@ -21,7 +21,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError>
     }
 
     let change = mount.begin_change(&work).await?;
-    mount.fail_overtaken_parts(&work, &path).await?;
+    mount.resumes().fail_overtaken_parts(&work, &path).await?;
     mount.keep_before_removal(&work, &path).await?;
     let durability = mount.config().durability;
     let is_hooked = mount.config().actions.as_ref().is_some_and(|actions| actions.on.contains("delete"));
@@ -42,14 +42,14 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError>
     }
 
     match removed {
-        Ok(()) => _ = mount.end_own_notes_at(&work, &path).await?,
+        Ok(()) => _ = mount.resumes().end_own_notes_at(&work, &path).await?,
         // The hook has moved the file, perhaps within the home. Only a scan can determine whether quota was freed.
         Err(FileError::NotFound) if hook_saw.is_some() => {
-            mount.end_own_notes_at(&work, &path).await?;
+            mount.resumes().end_own_notes_at(&work, &path).await?;
             mount.note_uncredited();
         }
         Err(FileError::NotFound) if had_draft => return Ok(()),
-        Err(FileError::NotFound) if mount.end_own_notes_at(&work, &path).await? => {}
+        Err(FileError::NotFound) if mount.resumes().end_own_notes_at(&work, &path).await? => {}
         Err(failure) => return Err(failure),
     }
     mount.before_answer(&work).await?;

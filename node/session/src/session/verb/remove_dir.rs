@@ -25,7 +25,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError>
     let removed = change.root().remove_dir(path.as_bytes(), durability, &rights.guard()).await;
     removed.map_err(|error| mount.failure(error))?;
     if let Some(folder) = folder {
-        mount.end_notes(|target| target.folder == credited_inode(folder.inode), |_| true).await?;
+        mount.resumes().end_notes(|target| target.folder == credited_inode(folder.inode), |_| true).await?;
     }
     mount.report_command(FileVerb::Rmdir, &path, None).await
 }

@@ -32,7 +32,7 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
-    mount.fail_overtaken_parts(work, from).await?;
+    mount.resumes().fail_overtaken_parts(work, from).await?;
     let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
         ObjectRename { mount, change: &change, objects, replaces: false }.run(from, to, &rights).await
@@ -44,10 +44,10 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
         renamed.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {
-        return Err(mount.explain(work, from, failure).await);
+        return Err(mount.resumes().explain(work, from, failure).await);
     }
     mount.follow_rename(work, from, to).await;
-    mount.end_notes_at(work, to).await?;
+    mount.resumes().end_notes_at(work, to).await?;
     mount.before_answer(work).await?;
     mount.report_command(FileVerb::Rename, from, Some(to)).await
 }

@@ -30,7 +30,7 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
     let work = from.0.begin().await?;
     let (source, target) = (Side::authorize(&from, &work).await?, Side::authorize(&to, &work).await?);
     let Some(file) = &source.found else {
-        return Err(source.mount.explain(&work, source.path, FileError::NotFound).await);
+        return Err(source.mount.resumes().explain(&work, source.path, FileError::NotFound).await);
     };
     if file.kind != FileKind::File {
         return Err(FileError::Unsupported("renaming a folder or a link into or out of a virtual folder"));
@@ -42,7 +42,7 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
         return Ok(());
     }
 
-    source.mount.fail_overtaken_parts(&work, source.path).await?;
+    source.mount.resumes().fail_overtaken_parts(&work, source.path).await?;
     if target.found.is_some() {
         target.mount.keep_before_rename(&work, target.path).await?;
     }

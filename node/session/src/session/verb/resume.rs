@@ -53,7 +53,7 @@ async fn take(
         Err(error) => {
             // The part may have been moved into staging before the error.
             let _ = mount.parts()?.set_aside(file, mount.session.epoch(), &mount.session.lease_guard()).await;
-            mount.note_length(file, *length, true).await?;
+            mount.resumes().note_length(file, *length, true).await?;
             return Err(mount.failure(error));
         }
     };
@@ -103,7 +103,7 @@ async fn copy(
         if replaces {
             Ok(())
         } else {
-            mount.end_notes(|at| *at == kept.target, |noted| mount.sees(noted)).await.map(drop)
+            mount.resumes().end_notes(|at| *at == kept.target, |noted| mount.resumes().sees(noted)).await.map(drop)
         }
     };
     upload.end_on_error(mount, copied.await).await.map(|()| upload)

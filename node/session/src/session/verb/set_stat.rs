@@ -32,7 +32,7 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
         return upload.set_stat(mount, &work, wanted).await;
     }
     if wanted.size.is_some() {
-        mount.check_resizable(&work, path).await?;
+        mount.resumes().check_resizable(&work, path).await?;
     }
     let old_size = if wanted.size.is_some() { mount.stored_size(&work, path).await } else { None };
     if wanted.size.zip(old_size).is_some_and(|(size, old_size)| size < old_size) {

@@ -38,10 +38,10 @@ async fn with_permission(
     }
     let found =
         async { mount.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| mount.failure(error)) };
-    let shown = mount.show(&work, &path, view, found).await;
+    let shown = mount.resumes().show(&work, &path, view, found).await;
 
     if shown.as_ref().is_ok_and(|shown| shown.stat.kind == FileKind::File) {
-        mount.note_shown_size(view);
+        mount.resumes().note_shown_size(view);
     }
     if view == StatView::SftpStat {
         let sized = shown.as_ref().ok().filter(|shown| shown.size_withheld.is_none());

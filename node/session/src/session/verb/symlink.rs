@@ -33,7 +33,7 @@ pub(super) async fn run(session: &Session, target: &[u8], link: &[u8]) -> Result
     match change.root().symlink(path.as_bytes(), target, durability, &rights.guard()).await {
         Ok(()) => {
             settle(Some(charge));
-            mount.end_notes_at(&work, &path).await?;
+            mount.resumes().end_notes_at(&work, &path).await?;
             mount.before_answer(&work).await?;
             mount.report_command(FileVerb::Symlink, &path, Some(&leads_to)).await
         }

@@ -155,7 +155,7 @@ impl Delivery<'_> {
 
         let Prepared { mut source, target, publication, waiting, .. } = prepared;
         let work = target.mount.begin().await?;
-        target.mount.end_notes_at(&work, &name_in(&publication)).await?;
+        target.mount.resumes().end_notes_at(&work, &name_in(&publication)).await?;
         target.mount.before_answer(&work).await?;
         drop(work);
 

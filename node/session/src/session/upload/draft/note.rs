@@ -57,7 +57,7 @@ impl Upload {
         while self.unstaged.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some()
             && self.guards_name.load(Ordering::Acquire)
         {
-            let _ = mount.note_length(&self.note_name(), 0, false).await;
+            let _ = mount.resumes().note_length(&self.note_name(), 0, false).await;
         }
     }
 
@@ -85,7 +85,7 @@ impl Upload {
         self.sync(mount, &mount.begin().await?).await?;
         let note = self.note.lock().await;
         let stands = *note == NoteState::Confirmed && self.state.check().is_ok();
-        Ok((stands && mount.note_length(self.staged.name(), length, false).await?).then_some(length))
+        Ok((stands && mount.resumes().note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
     /// On the first call, records the upload in the Raft log. An upload that replaces a stored file was already
@@ -120,7 +120,7 @@ impl Upload {
     }
 
     fn can_have_part(&self, mount: &Mount) -> bool {
-        mount.parts().is_ok() && mount.keeps_parts() && !self.room.has_borrowed()
+        mount.parts().is_ok() && mount.resumes().keeps_parts() && !self.room.has_borrowed()
     }
 
     /// Returns whether a note can tell a later file from the upload's own. The portal's drafts block nothing.
@@ -158,7 +158,7 @@ impl Upload {
         let mut note = self.note.lock().await;
         if matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed) {
             match self.guards_name.load(Ordering::Acquire) {
-                true => mount.note_length(self.staged.name(), 0, false).await?,
+                true => mount.resumes().note_length(self.staged.name(), 0, false).await?,
                 false => mount.note(self.staged.name(), NoteStep::Forget).await?,
             };
         }
@@ -181,7 +181,7 @@ impl Upload {
 
     pub(super) async fn may_be_kept(&self, mount: &Mount) -> bool {
         let is_noted = *self.note.lock().await == NoteState::Confirmed;
-        let is_wanted = mount.keeps_parts() && self.length_to_keep() > 0;
+        let is_wanted = mount.resumes().keeps_parts() && self.length_to_keep() > 0;
         is_noted
             && is_wanted
             && (self.state.check().is_ok() || self.state.is_storage_at_fault())
@@ -198,7 +198,7 @@ impl Upload {
             }
             made => made?,
         }
-        if !mount.note_length(self.staged.name(), length, true).await? {
+        if !mount.resumes().note_length(self.staged.name(), length, true).await? {
             // The user has stored another file at the name meanwhile.
             return mount.delete_part(self.staged.name()).await;
         }

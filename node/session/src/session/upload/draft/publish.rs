@@ -165,7 +165,7 @@ impl Upload {
         }
 
         self.end_other_notes(mount).await?;
-        mount.fail_parts(&self.noted_target(), |_| true).await
+        mount.resumes().fail_parts(&self.noted_target(), |_| true).await
     }
 
     fn has_old_bytes(&self) -> bool {

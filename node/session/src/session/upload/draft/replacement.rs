@@ -21,7 +21,8 @@ impl Upload {
 
         let target = self.noted_target();
         let own = self.note_name();
-        mount.end_notes(|at| at.covers(&target), |noted| noted.file != own && mount.sees(noted)).await.map(drop)
+        let resumes = mount.resumes();
+        resumes.end_notes(|at| at.covers(&target), |noted| noted.file != own && resumes.sees(noted)).await.map(drop)
     }
 
     /// Records that this upload is an overlay. Earlier notes stay, because it may turn out to be an edit.
@@ -58,13 +59,13 @@ impl Upload {
     /// Returns the step that begins the upload's note. A note with a lifetime can stand beside others of its name.
     pub(super) fn first_note(&self, mount: &Mount) -> NoteStep {
         let target = self.noted_target();
-        let keep_ms = mount.note_lifetime_ms();
+        let keep_ms = mount.resumes().note_lifetime_ms();
         if let Some(&tag) = self.tag.get() {
             return NoteStep::Tagged { target, keep_ms: Some(keep_ms), tag };
         }
 
-        let others = mount.own_notes(&mount.session.state(), |noted| noted.target == target);
-        let is_beside_portal = !others.is_empty() && others.iter().all(|noted| !mount.sees(noted));
+        let others = mount.resumes().own_notes(&mount.session.state(), |noted| noted.target == target);
+        let is_beside_portal = !others.is_empty() && others.iter().all(|noted| !mount.resumes().sees(noted));
         let has_lifetime = self.guards_name.load(Ordering::Acquire) || is_beside_portal;
         if mount.session.state().feature_level() >= NOTE_ORIGINS {
             let old = self.old_version().as_ref().map(replaced_file);
@@ -84,13 +85,13 @@ impl Upload {
     pub(super) fn has_other_notes(&self, mount: &Mount) -> bool {
         let target = self.noted_target();
         let is_other = |noted: &NotedUpload| noted.target.covers(&target) && noted.file != self.note_name();
-        !mount.own_notes(&mount.session.state(), is_other).is_empty()
+        !mount.resumes().own_notes(&mount.session.state(), is_other).is_empty()
     }
 
     /// Drops the records and partial files of the user's other uploads to this upload's name.
     pub(super) async fn end_other_notes(&self, mount: &Mount) -> Result<(), FileError> {
         let target = self.noted_target();
-        mount.end_notes(|at| at.covers(&target), |noted| noted.file != self.note_name()).await.map(drop)
+        mount.resumes().end_notes(|at| at.covers(&target), |noted| noted.file != self.note_name()).await.map(drop)
     }
 
     /// Returns whether the draft is too short to be published, as a part is before it grows.

@@ -62,7 +62,7 @@ impl Upload {
     pub(super) async fn keep_in_staging(&self, mount: &Mount) -> Result<(), FileError> {
         let file = self.staged.name().to_owned();
         self.room.write_off(mount);
-        mount.note_length(&file, self.synced_length.load(Ordering::Acquire), true).await?;
+        mount.resumes().note_length(&file, self.synced_length.load(Ordering::Acquire), true).await?;
 
         tokio::spawn(tokio::time::timeout(mount.config().keep, move_when_possible(mount.clone(), file)));
         Ok(())

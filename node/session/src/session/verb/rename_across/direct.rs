@@ -46,7 +46,7 @@ pub(super) async fn run(
         charge.give_back();
         renamed?;
     }
-    mount.end_notes_at(work, target.path).await?;
+    mount.resumes().end_notes_at(work, target.path).await?;
     mount.before_answer(work).await
 }
 
