@@ -17,6 +17,34 @@ from support.servers import Seaweed, Swift, Tahoe, ok
 REPORTS = Path(os.environ.get("FLOTILLA_TEST_REPORTS", Path(__file__).resolve().parents[1] / "target/test-reports"))
 
 
+def needs_swift_or_tahoe(item):
+    """Looks at a test's fixtures, and at its parameters, because many tests get a store by its name."""
+    names = set(item.fixturenames)
+    if hasattr(item, "callspec"):
+        for value in item.callspec.params.values():
+            names.update(str(value).split())
+
+    return not names.isdisjoint(["swift", "swift_as_s3", "tahoe"])
+
+
+# This hook must run before pytest's own, which selects the tests by their marks.
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if needs_swift_or_tahoe(item):
+            item.add_marker("swift_or_tahoe")
+
+        if item.get_closest_marker("sftpgo") and "SFTPGO_BIN" not in os.environ:
+            item.add_marker(pytest.mark.skip(reason="SFTPGO_BIN is not set"))
+
+
+def pytest_sessionfinish(session):
+    """With FLOTILLA_NO_SKIPS=1 a skip fails the run. pytest itself would end with 0."""
+    reporter = session.config.pluginmanager.get_plugin("terminalreporter")
+    if os.environ.get("FLOTILLA_NO_SKIPS") == "1" and reporter and reporter.stats.get("skipped"):
+        session.exitstatus = pytest.ExitCode.TESTS_FAILED
+
+
 def pytest_terminal_summary(terminalreporter):
     """Records the tests that passed only on their second run, for .ci/flaky. Shows the first failure of the others."""
     stats = terminalreporter.stats

@@ -178,7 +178,7 @@ class Sftpgo(Processes):
 
 
 @pytest.mark.long
-@pytest.mark.skipif("SFTPGO_BIN" not in os.environ, reason="SFTPGO_BIN is not set")
+@pytest.mark.sftpgo
 def test_the_table_has_the_answers_of_sftpgo(tmp_path):
     receiver = Receiver()
     with contextlib.contextmanager(Sftpgo(tmp_path).serve)(receiver.url) as server:

@@ -21,8 +21,8 @@ from support.directories import ACCEPTED, REFUSED, UNAVAILABLE, DirectoryCluster
 from support.ftp_clients import PASSWORD
 from support.ftp_cluster import PASSWORD_HASH
 from support.logins import TWO_STEPS, Console, new_admin, openssh, putty
-from support.processes import CommandFailed, run, soon
-from support.servers import ok, plain
+from support.processes import CommandFailed, free_port, run, soon
+from support.servers import Tahoe, ok, plain
 
 
 @pytest.fixture(scope="module")
@@ -31,8 +31,20 @@ def ldap(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory, ldap, tahoe):
-    with contextlib.contextmanager(DirectoryCluster(tmp_path_factory.mktemp("own")).serve)(ldap, tahoe.url) as nodes:
+def gateway_port():
+    """The nodes know only this port, so Tahoe-LAFS runs only for the tests that ask for it."""
+    return free_port()
+
+
+@pytest.fixture(scope="module")
+def tahoe(tmp_path_factory, gateway_port):
+    yield from Tahoe(tmp_path_factory.mktemp("tahoe")).serve(gateway_port)
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory, ldap, gateway_port):
+    gateway = f"http://127.0.0.1:{gateway_port}"
+    with contextlib.contextmanager(DirectoryCluster(tmp_path_factory.mktemp("own")).serve)(ldap, gateway) as nodes:
         for folder in ["inbox", "books"]:
             ok(nodes.rest("POST", "folders", {"name": folder, "mapped_path": str(nodes.files.folder / folder)}))
         ok(nodes.rest("POST", "groups", {"name": "staff", "user_settings": {"quota_size": 100}}))

@@ -9,7 +9,7 @@ from hook_answers import SCRIPTS, play
 from support.directories import PROGRAM, Hooks, ScriptedHooks
 from support.processes import Processes, free_port, run, soon
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif("SFTPGO_BIN" not in os.environ, reason="SFTPGO_BIN is not set")]
+pytestmark = [pytest.mark.long, pytest.mark.sftpgo]
 
 
 class Sftpgo(Processes, ScriptedHooks):

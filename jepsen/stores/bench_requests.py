@@ -78,7 +78,7 @@ def test_rclone(minio, cluster, peers, order):
     report("rclone", proxy, cluster, port, "partner", order)
 
 
-@pytest.mark.skipif("SFTPGO_BIN" not in os.environ, reason="SFTPGO_BIN is not set")
+@pytest.mark.sftpgo
 def test_sftpgo(minio, cluster, peers, order):
     proxy = Proxy(minio.url)
     port = free_port()

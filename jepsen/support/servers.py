@@ -149,6 +149,7 @@ class Swift(Processes, Containers):
             "for name, port in zip(sys.argv[1::2], sys.argv[2::2]): RingData([[0, 0]], [device | {'port': int(port)}], 31).save(name + '.ring.gz')")
 
     def start(self, keystone=""):
+        install("swift")
         python = TOOLS / ("keystone" if keystone else "swift") / "bin/python"
         ports = {name: free_port() for name in ["proxy", "account", "container", "object"]}
         self.url, self.cache = f"http://127.0.0.1:{ports['proxy']}", free_port()
@@ -181,9 +182,11 @@ class Tahoe(Processes):
     RUN = ("import socket; bind = socket.socket.bind; socket.socket.bind = lambda self, at: bind(self, ('127.0.0.1', at[1]));"
            "from allmydata.scripts.runner import run; run()")
 
-    def start(self):
-        """Starts one Tahoe node as storage server, gateway and SFTP frontend."""
-        tahoe, (web, tub, self.sftp) = [TOOLS / "allmydata/bin/python", "-c", self.RUN], [free_port() for _ in range(3)]
+    def start(self, web=None):
+        """Starts one Tahoe node as storage server, gateway and SFTP frontend. `web` is the gateway's port."""
+        install("tahoe")
+        web = web or free_port()
+        tahoe, (tub, self.sftp) = [TOOLS / "allmydata/bin/python", "-c", self.RUN], [free_port() for _ in range(2)]
         self.url, node = f"http://127.0.0.1:{web}", self.folder / "node"
         run(*tahoe, "create-node", f"--port=tcp:{tub}", f"--location=tcp:127.0.0.1:{tub}", f"--webport=tcp:{web}",
             *(f"--shares-{count}=1" for count in ["needed", "happy", "total"]), node)

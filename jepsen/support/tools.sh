@@ -44,15 +44,22 @@ install_weed() {
   conda_packages weed "weed rclone" seaweedfs=4.18 rclone=1.73.3
 }
 
-# MinIO and Ceph are not in `install_stores`, because few tests need them. Their fixtures install them.
+# MinIO, Swift, Tahoe-LAFS and Ceph are not in `install_stores`, because many runs need none of them. Their fixtures
+# install them.
 install_minio() {
   conda_packages minio "minio mc" minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41
 }
 
+install_swift() {
+  venv swift
+}
+
+install_tahoe() {
+  venv allmydata
+}
+
 install_stores() {
   install_weed
-  venv swift
-  venv allmydata
   venv sftpgo-client
   if [ -n "${KEYSTONE:-}" ]; then venv keystone; fi
 }
