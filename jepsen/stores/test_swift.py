@@ -126,6 +126,7 @@ def keystone(tmp_path):
     yield from Keystone(tmp_path).serve()
 
 
+@pytest.mark.long
 @pytest.mark.skipif("KEYSTONE" not in os.environ, reason="KEYSTONE=1 installs it, which takes minutes")
 def test_all_spellings_of_a_keystone_3_user_are_one_record(keystone, cluster_with):
     cluster = cluster_with(f"[stores.pass_through.swift]\nauth_url = '{keystone.url}'\nauth_version = 3\nregion = 'south'", 1)
