@@ -29,6 +29,11 @@ def unharmed(work, link):
     return {"openssh": SAFE, "lftp": SAFE, "link": link, "retained": ["in/contract"]} | once
 
 
+def uses_newest_level(status):
+    """A release need not bring a new feature level. If it does, the cluster's level must rise to that of its nodes."""
+    return {node["feature_level"] for node in status["nodes"]} == {status["feature_level"]}
+
+
 def test_growing_to_three_nodes_does_no_harm(site, programs):
     first = site.machines[0]
     site.give_operator(programs[2])
@@ -67,7 +72,6 @@ def test_an_upgrade_from_the_last_release_does_no_harm(site, released):
     first = site.machines[0]
     site.give_operator(released)
     follow.install_cluster(site, version=1)
-    old_level = first.ask("cluster status")["feature_level"]
 
     work = begin_on_cluster(site, after_seconds=45)
     work.change_retention()
@@ -75,7 +79,7 @@ def test_an_upgrade_from_the_last_release_does_no_harm(site, released):
     work.queue_jobs()
 
     follow.upgrade(site, work)
-    soon(lambda: first.ask("cluster status")["feature_level"] > old_level)
+    soon(lambda: uses_newest_level(first.ask("cluster status")))
     assert outcome(work) == unharmed(work, link="serves its file")
 
 
