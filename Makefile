@@ -9,11 +9,16 @@ CARGO ?= cargo
 .PHONY: test-console screenshot test-stores lint-java test-ftp test-uploads test-accounts test-clients test-shares
 .PHONY: bench-stores ssh-audit suites join-million import-million bench jepsen jepsen-smoke test-long soak mutants sim
 .PHONY: test-firefox sim-program sim-gate sim-replay sim-mutants test-jobs test-procedures
+.PHONY: gate-clusters check-clusters check-needs test-sftpgo
 
+# `help` shows these targets first. Each other one with a `##` text stands under the `##@` heading above it.
 MAIN_TARGETS = dev test verify check fix book audit dist
-help:            ## this text
-	@{ for target in $(MAIN_TARGETS); do grep "^$$target:.*##" $(MAKEFILE_LIST); done; echo; \
-	  grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | grep -v $(MAIN_TARGETS:%=-e ^%:); } | sed -E 's/: *.*## /\t/' | expand -t 18
+help:
+	@{ for target in $(MAIN_TARGETS); do grep "^$$target:.*##" $(MAKEFILE_LIST); done; \
+	  grep -E '^(##@|[a-z-]+:.*##)' $(MAKEFILE_LIST) | grep -v $(MAIN_TARGETS:%=-e ^%:); } | \
+	  sed -E 's/^##@ (.*)/\n\1:/; s/^([a-z-]+):.*## /  \1\t/' | expand -t 20
+
+##@ Builds and lints
 
 # Uses a debug build, because a release build takes twice as long. With `--workspace --examples`, the libraries get the
 # features that the tests need, so `make test` reuses them.
@@ -54,12 +59,14 @@ verify: lint-scripts licences ## check formatting, lints, types and licences; ch
 	$(CARGO) clippy --workspace --all-targets --locked --quiet -- -D warnings
 	$(CARGO) clippy --workspace --features flotilla-raft/simulation --test sim --locked --quiet -- -D warnings
 
-check:           ## the gate on the committed tree; skips the suites that have passed with the same inputs (root on Debian)
-	.ci/run --committed
+check:           ## before a merge: the gate and all other suites, on the last commit; reuses earlier passes (root on Debian)
+	.ci/run --committed --full
 
 fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+
+##@ Rust tests and the gate
 
 # Each entry is a program or a file, and the Debian package that provides it.
 TEST_NEEDS = sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp \
@@ -68,7 +75,7 @@ TEST_NEEDS = sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/
   unzip:unzip faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata \
   memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace shellcheck:shellcheck \
   checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' \
-  /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core
+  /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core /sbin/mkfs.ext4:e2fsprogs openssl:openssl
 # The tests themselves install their Python packages from PyPI into the target folder.
 test-needs:      ## install the other suites' clients, servers and tools, through sudo if needed; TEST_NEEDS lists most of them
 	@need=(); for pair in $(TEST_NEEDS); do \
@@ -125,17 +132,58 @@ test-slow: test-needs test-programs ## the other Rust tests: the models, the sto
 
 test-models:
 	@$(NEXTEST) --profile models --show-progress none --filterset '($(SLOW)) & not ($(LARGE_MODELS))'
+	@.ci/skipped target/nextest/models/report.xml
 
-test-clusters:
-	@$(NEXTEST) --profile others --filterset '($(SLOW)) & not $(LONG_TESTS)' $(ARGS)
+# The slow tests that guard sessions, quotas, access and stored bytes. `.ci/run` leaves the others to `make check`.
+GUARDS = (package(flotilla-jepsen) & test(/^(clocks|evasion|faults|freeze|quota|revocation|slots)::/)) \
+  | (package(flotilla-session) & test(/^scans_nodes::/)) \
+  | test(=stored::what_is_verified_lets_the_password_in_and_not_the_hash)
+test-clusters: PART = all()
+gate-clusters: PART = $(GUARDS)
+check-clusters: PART = not ($(GUARDS))
+test-clusters gate-clusters check-clusters:
+	@$(NEXTEST) --profile others --filterset '($(SLOW)) & not $(LONG_TESTS) & ($(PART))' $(ARGS)
+	@.ci/skipped target/nextest/others/report.xml
 
 test-storage:
 	@$(NEXTEST) --profile shares
+	@.ci/skipped target/nextest/shares/report.xml
 
 TESTS ?= kind(test) & package(/^flotilla-(jepsen|raft|ssh|api|session)$$/)
 ROUNDS ?= 1
 shake: test-needs test-programs ## tests with random delays in their threads, to find races: TESTS='test(slots::)' ROUNDS=n
 	jepsen/scripts/shake.sh $(TARGET) $(NEXTEST) --retries 0 --stress-count $(ROUNDS) --filterset '$(TESTS)'
+
+test-programs:
+	$(CARGO) test --workspace --locked --no-run
+
+# The part of `test-programs` that the suites outside Rust need. `--examples` gives the libraries the tests' features.
+suite-programs:
+	$(CARGO) build --workspace --locked --profile test --examples --bins
+
+# The gate lints what it compiles, so `make check` compiles the benchmarks too.
+bench-programs:
+	$(CARGO) test --workspace --locked --no-run --bench '*'
+
+gate-programs:
+	$(CARGO) build --workspace --locked --profile test --bins --examples --tests --timings
+
+# The gate's suites run side by side, so they must find their tools installed.
+gate-needs:
+	jepsen/pytest.sh install $(TARGET)/tmp
+
+check-needs:
+	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; install_swift; install_tahoe
+	deploy/boot.sh install
+
+gate-pytest:
+	jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp \
+	  -m 'not long$(if $(MARKS), and $(MARKS))' --numprocesses 2 --dist loadfile $(ARGS)
+
+test-gate:       ## the gate's own scripts, and the inputs that .ci/suites lists (needs root and Node 20)
+	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; venv pytest; "$$TOOLS/pytest/bin/pytest" --quiet -p no:cacheprovider --timeout 120 .ci/gate
+
+##@ Packages and deployment
 
 deploy-check:    ## check everything under deploy/ with the installed tools (see deploy/check.sh install)
 	deploy/check.sh
@@ -147,34 +195,17 @@ test-deploy: test-needs test-programs ## the checks of deploy/ that need no rele
 test-containers: test-programs ## the image and the Compose file under Podman, without a registry (root on Debian)
 	deploy/containers/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
-test-programs:
-	$(CARGO) test --workspace --locked --no-run
-
-# The part of `test-programs` that the suites outside Rust need. `--examples` gives the libraries the tests' features.
-suite-programs:
-	$(CARGO) build --workspace --locked --profile test --examples --bins
-
-bench-programs:
-	$(CARGO) test --workspace --locked --no-run --bench '*'
-
-# The gate lints what it compiles, so it compiles the benchmarks too.
-gate-programs:
-	$(CARGO) build --workspace --locked --profile test --bins --examples --tests --bench '*' --timings
-
-# The gate's suites run side by side, so they must find their tools installed.
-gate-needs:
-	jepsen/pytest.sh install $(TARGET)/tmp
-	deploy/boot.sh install
-
-gate-pytest:
-	jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp -m 'not long' --numprocesses 2 --dist loadfile $(ARGS)
-
-test-gate:       ## the gate's own scripts, and the inputs that .ci/suites lists (root)
-	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; venv pytest; "$$TOOLS/pytest/bin/pytest" --quiet -p no:cacheprovider --timeout 120 .ci/gate
-
 test-boot: test-programs ## the package under systemd on three small machines, which lose their storage and power (root on Debian; some 90 s)
 	deploy/boot.sh install
 	.ci/twice boot deploy/boot.sh $(TARGET)/debug/flotilla
+
+# The upgrade begins with this commit, which is release 0.4.0. RELEASED_BIN names a program that is already built.
+RELEASED = 78be0cab
+test-procedures: test-needs test-programs ## the manual's steps for growing, replacing a node, a restore and an upgrade, under systemd (root on Debian; 4 minutes)
+	set -e; released=$${RELEASED_BIN:-$$(jepsen/scripts/build-release.sh $(RELEASED) $(TARGET))}; \
+	  RELEASED_BIN=$$(realpath -e "$$released") jepsen/pytest.sh procedures $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+
+##@ The console and the portal in a browser
 
 BROWSER_TESTS = api/console/browser
 lint-console:
@@ -194,6 +225,8 @@ screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic,
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/screenshot.js $(MINUTES)
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/portal-screenshot.js
 
+##@ Real nodes with other clients and servers
+
 test-stores: test-needs test-programs ## nodes on SeaweedFS, MinIO, Ceph, Swift and Tahoe-LAFS, with faults (needs micromamba and apt-get; KEYSTONE=1 adds Keystone)
 	jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
@@ -209,15 +242,17 @@ test-uploads: test-needs test-programs ## seeded sequences of uploads, interrupt
 test-jobs: test-needs test-programs ## partners' jobs with real programs and faults, checked by exit codes and files, beside sshd (two minutes)
 	jepsen/pytest.sh jobs $(TARGET)/debug/flotilla $(TARGET)/tmp -m 'not long' --numprocesses 2 --dist worksteal $(ARGS)
 
-# The upgrade begins with this commit, which is release 0.3.0. RELEASED_BIN names a program that is already built.
-RELEASED = e67a54c6
-test-procedures: test-needs test-programs ## the manual's steps for growing, replacing a node, a restore and an upgrade, under systemd (root on Debian; 4 minutes)
-	set -e; released=$${RELEASED_BIN:-$$(jepsen/scripts/build-release.sh $(RELEASED) $(TARGET))}; \
-	  RELEASED_BIN=$$(realpath -e "$$released") jepsen/pytest.sh procedures $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
-
 SUITES ?= accounts automations folders imports logins portal rules
 test-accounts: test-needs test-programs ## users, automations, folders, imports, logins, the portal and rules, with real clients and servers (SUITES=portal: one of them)
 	jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
+
+# SFTPGO_BIN must lie beside SFTPGo's folder `templates`. The tests run in other folders, so they get its full path.
+test-sftpgo: ## the comparisons with the real SFTPGo at SFTPGO_BIN; a skip is a failure
+	@[ -f "$$SFTPGO_BIN" ] || { echo "SFTPGO_BIN must name the program of SFTPGo 2.7.5: see docs/releasing.md" >&2; exit 1; }
+	$(MAKE) test-needs test-programs
+	set -e; SFTPGO_BIN=$$(realpath "$$SFTPGO_BIN"); export FLOTILLA_NO_SKIPS=1; \
+	  jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp -m sftpgo; \
+	  jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp -m sftpgo --capture no . bench_requests.py
 
 test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 3 minutes)
 	jepsen/pytest.sh checker $(TARGET)/debug/flotilla $(TARGET)/tmp
@@ -226,9 +261,6 @@ test-clients: test-needs test-programs ## SSH clients at their defaults on an un
 test-shares: test-needs test-programs ## nodes on real NFS and SMB in virtual machines, with outages (root on Debian; KEEP=1 keeps the machines)
 	jepsen/pytest.sh shares $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
-bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
-	jepsen/pytest.sh stores $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py bench_requests.py
-
 ssh-audit:       ## ssh-audit against a node: fails on anything beyond the accepted findings
 	$(CARGO) build --locked -p flotilla
 	jepsen/scripts/ssh-audit.sh
@@ -236,6 +268,11 @@ ssh-audit:       ## ssh-audit against a node: fails on anything beyond the accep
 suites:          ## other projects' SFTP and FTP suites against a node (root on Debian, with Go and a JDK; some minutes; ARGS=ftp)
 	$(CARGO) build --release --locked -p flotilla
 	TOOLS=$(TARGET)/tmp unshare --mount jepsen/scripts/suites.sh $(TARGET)/release/flotilla $(ARGS)
+
+##@ Benchmarks
+
+bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
+	jepsen/pytest.sh stores $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py bench_requests.py
 
 join-million:    ## how long a machine takes to join a cluster with 1,000,000 users (some minutes; 4 GiB of memory)
 	$(CARGO) build --release --locked -p flotilla
@@ -249,6 +286,8 @@ bench:           ## benchmark against other SFTP and FTPS servers in the same ru
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	TOOLS=$(abspath $(TARGET))/tmp $(TARGET)/release/bench --figures docs/figures.md $(ARGS)
 	$(if $(filter-out --quick,$(ARGS)),,$(CARGO) bench --locked -p flotilla-raft -p flotilla-model -p flotilla-vfs)
+
+##@ Faults, long runs and the simulation
 
 # Settings of `make jepsen` and `make soak`: workloads, faults, nodes, seconds and output folder. A fault that is listed
 # twice is injected twice as often.
@@ -316,7 +355,7 @@ sim:             ## SECONDS=n SEED=first: the seeded simulation, seed after seed
 sim-program:
 	$(SIM_TEST) --no-run
 
-sim-gate:        ## the simulation's part of .ci/run: a determinism check, then 40 fixed seeds
+sim-gate:        ## the simulation's part of `make check`: a determinism check, then 40 fixed seeds
 	$(SIM_TEST) -- gate
 
 sim-replay:      ## SEED=n: one run with its trace

@@ -6,7 +6,7 @@
 # namespaces, its folder and the cached Debian file system. On exit it removes all but the cache.
 #
 #   boot.sh PACKAGE.deb|BINARY      KEEP=1 leaves the folder behind
-#                                   BOOT_IF_POSSIBLE=1 passes with a notice if this host cannot boot machines
+#                                   BOOT_IF_POSSIBLE=1 only reports a skip if this host cannot boot machines
 #   boot.sh install                 installs the required packages
 #   boot.sh debian                  only prints the path of the Debian file system, for other tests
 set -euo pipefail
@@ -140,7 +140,7 @@ can_boot() { # Checks that this host allows loop mounts, networks, control group
 }
 if [ -n "${BOOT_IF_POSSIBLE:-}" ] && ! can_boot 2>"$work/refused"; then
   cat "$work/refused"
-  echo "SKIPPED: this machine can boot no other"
+  echo "SKIPPED: this machine can boot no other: $(tail -n 1 "$work/refused")"
   exit
 fi
 case $given in

@@ -16,6 +16,10 @@ from suites import Suite, committed_files, read_suites
 
 FAILED_BEFORE = "the whole suite, which has failed in an earlier run"
 LOG = "output.log"
+# `.ci/run` prints this file last, because the core's tests may run after the suites.
+NOT_RUN = "target/gate-reports/not-run"
+# The line of a skip, as our scripts and pytest, a Rust test, and Node's test runner print it.
+SKIP = re.compile(r"^(?:SKIPPED\b|skipped: | *﹣ ).*", re.MULTILINE)
 
 
 @dataclass
@@ -29,15 +33,19 @@ class Job:
 
 
 class Run:
-    def __init__(self, checkout: Path, passes: Passes, ignores_passes: bool) -> None:
+    def __init__(self, checkout: Path, passes: Passes, is_full: bool, ignores_passes: bool) -> None:
         self.checkout = checkout
         self.passes = passes
         self.files = committed_files(checkout)
-        self.suites = read_suites(checkout)
+
+        listed = read_suites(checkout)
+        self.suites = [suite for suite in listed if is_full or suite.short]
+        self.left_out = [suite.name for suite in listed if suite not in self.suites]
         self.due = [suite for suite in self.suites if ignores_passes or not self.result(suite).has_passed]
 
         self.is_stopped = False
         self.has_failed = False
+        self.skips: list[str] = []
         self.verdicts = {suite.name: "has passed with the same inputs" for suite in self.suites}
         for suite in self.due:
             self.verdicts[suite.name] = f"is due: about {suite.minutes:g} min"
@@ -53,6 +61,14 @@ class Run:
             if result.has_passed:
                 for name in result.second_tries:
                     print(f"   {'':<16}FLAKY, passed only on a second try: {name}")
+
+    def write_what_did_not_run(self) -> None:
+        with open(self.checkout / NOT_RUN, "w") as file:
+            if self.left_out:
+                print(f"== left to `make check`: {', '.join(self.left_out)}", file=file)
+
+            for skip in self.skips:
+                print(skip, file=file)
 
     def run_all(self) -> None:
         # The running suites get the same signal. This process waits until they have stopped their servers.
@@ -102,6 +118,9 @@ class Run:
     def record(self, suite: Suite, status: int, output: str, flaky_tests: list[str]) -> str:
         """Stores what a suite's run has proved, and returns the verdict."""
         key = suite.key(self.files)
+        skips = SKIP.findall(output)
+        for line in skips:
+            self.skips.append(f"== not run in {suite.name}: {line.strip()}")
 
         # An interrupted program may end with any code.
         if self.is_stopped:
@@ -116,24 +135,28 @@ class Run:
             self.passes.write(suite.name, key, Result(second_tries=[FAILED_BEFORE]))
             return "FAILED"
 
-        # A suite prints such a line if this machine cannot run it.
-        if re.search("^SKIPPED: ", output, re.MULTILINE):
-            return "was SKIPPED, and has no pass,"
-
         second_tries = sorted({*self.result(suite).second_tries, *flaky_tests})
+        if skips:
+            self.has_failed = True
+            self.passes.write(suite.name, key, Result(second_tries=second_tries))
+            return "has SKIPPED tests, and gets no pass,"
+
         self.passes.write(suite.name, key, Result(has_passed=True, second_tries=second_tries))
         return "passed"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--full", action="store_true", help="also run the suites that are not marked `short`")
     parser.add_argument("--all", action="store_true", help="ignore the passes")
     parser.add_argument("--plan", action="store_true", help="only list the suites")
     arguments = parser.parse_args()
 
-    run = Run(Path.cwd(), Passes(Path(os.environ["FLOTILLA_GATE"], "passes")), arguments.all)
+    passes = Passes(Path(os.environ["FLOTILLA_GATE"], "passes"))
+    run = Run(Path.cwd(), passes, is_full=arguments.full, ignores_passes=arguments.all)
     if not arguments.plan:
         run.run_all()
+        run.write_what_did_not_run()
 
     run.print_table()
     return int(run.has_failed or run.is_stopped)

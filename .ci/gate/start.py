@@ -98,7 +98,8 @@ def supervise(command: list[str], lock: TextIO) -> int:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog=".ci/run", description="Runs the gate. TESTING.md describes it.")
-    parser.add_argument("--all", action="store_true", help="also run the suites that have passed with the same inputs")
+    parser.add_argument("--full", action="store_true", help="also run the suites of `make check`")
+    parser.add_argument("--all", action="store_true", help="run all suites, even those that have passed before")
     parser.add_argument("--committed", action="store_true", help="leave out uncommitted changes, as `make check` does")
     arguments = parser.parse_args()
     if os.geteuid() != 0:
@@ -124,7 +125,13 @@ def main() -> int:
         description = update(checkout, Path.cwd(), arguments.committed)
         print(f"== checking {description}, in {checkout}", flush=True)
 
-        status = supervise([str(checkout / ".ci/run"), *(["--all"] if arguments.all else [])], lock)
+        command = [str(checkout / ".ci/run")]
+        if arguments.full or arguments.all:
+            command.append("--full")
+        if arguments.all:
+            command.append("--all")
+
+        status = supervise(command, lock)
         print(f"== this result is for {description}")
         return status
 

@@ -22,6 +22,7 @@ class Suite:
     reads: list[str] = field(default_factory=list)
     crates: list[str] = field(default_factory=lambda: ["flotilla"])
     lane: str = "main"
+    short: bool = False
 
     def depends_on(self, path: str) -> bool:
         # Any manifest can change the features of a shared library.

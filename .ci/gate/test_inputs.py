@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -77,6 +78,20 @@ def test_a_new_file_and_the_builds_settings_count(suite):
 def test_each_pytest_suite_is_in_the_gate():
     commands = " ".join(suite.command for suite in SUITES)
     assert PYTEST_FOLDERS - set(re.findall(r"\w+", commands)) == {"shares"}
+
+
+def test_the_tests_on_swift_and_tahoe_run_in_exactly_one_suite():
+    left_out = set()
+    made_up = []
+    for suite in SUITES:
+        settings = dict(word.split("=", 1) for word in shlex.split(suite.command) if "=" in word)
+        if settings.get("MARKS") == "swift_or_tahoe":
+            made_up += settings["SUITES"].split()
+        elif "MARKS" in settings:
+            assert settings["MARKS"] == "not swift_or_tahoe"
+            left_out.update(settings["SUITES"].split())
+
+    assert sorted(made_up) == sorted(left_out)
 
 
 def test_a_pytest_suite_is_imported_by_no_other_code():

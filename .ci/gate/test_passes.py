@@ -1,4 +1,4 @@
-"""Runs the gate's scripts on a small repository, whose two suites are shell commands."""
+"""Runs the gate's scripts on a small repository, whose suites are shell commands. `make` only prints its targets."""
 
 import os
 import shutil
@@ -11,16 +11,44 @@ from git import git
 
 HERE = Path(__file__).parent
 SUITES = """
-paths = { pages = ["*.md"] }
-code = { command = "echo ran code", minutes = 1, excludes = ["pages"] }
-manual = { command = "echo ran manual; . ~/behaviour", minutes = 2, excludes = ["pages"], reads = ["guide.md"] }
-"""
-RUN = f"""#!/bin/bash
-cd "$FLOTILLA_GATE/checkout"
-rm -rf target/gate-reports
-exec {sys.executable} -B {HERE}/run_suites.py "$@"
+[paths]
+pages = ["*.md"]
+
+[code]
+command = "echo ran code"
+minutes = 1
+short = true
+excludes = ["pages"]
+
+[manual]
+command = "echo ran manual; . ~/behaviour"
+minutes = 2
+short = true
+excludes = ["pages"]
+reads = ["guide.md"]
+
+[extra]
+command = "echo ran extra"
+minutes = 1
+excludes = []
 """
 BOTH = ["code", "manual"]
+# The command of a suite that skips a test, and the reason that the gate must show.
+SKIPS = {
+    "suite": ("echo SKIPPED: no root", "SKIPPED: no root"),
+    "deploy": ("echo 'SKIPPED  chart: no helm'", "chart: no helm"),
+    "rust": ("echo skipped: no FUSE", "skipped: no FUSE"),
+    "pytest": (
+        f"""cd; echo 'import pytest\ndef test_disk(): pytest.skip("no loop device")' >test_it.py
+        {sys.executable} -m pytest --quiet -rfEs test_it.py""",
+        "test_it.py:2: no loop device",
+    ),
+    "node": (
+        """cd; echo 'require("node:test")("a drop", { skip: "no browser" }, () => {})' >it.test.js
+        node --test --test-reporter=spec it.test.js""",
+        "# no browser",
+    ),
+}
 
 
 class Repository:
@@ -30,10 +58,14 @@ class Repository:
         self.cache = home / ".cache/flotilla-ci"
 
         git(home, "init", "--quiet", self.folder)
-        (self.folder / ".ci").mkdir()
-        (self.folder / ".ci/run").touch(0o755)
-        shutil.copy(HERE / "../flaky", self.folder / ".ci")
-        self.commit({".ci/run": RUN, ".ci/suites": SUITES, "main.rs": "", "guide.md": "", "other.md": ""})
+        shutil.copytree(HERE.parent, self.folder / ".ci")
+        (home / "bin").mkdir()
+        (home / "bin/python3").symlink_to(sys.executable)
+        for program in [home / "bin/make", home / "bin/cargo", self.folder / ".ci/as-user"]:
+            program.write_text('#!/bin/sh\necho "${0##*/} $*"\n')
+            program.chmod(0o755)
+
+        self.commit({".ci/suites": SUITES, "main.rs": "", "guide.md": "", "other.md": ""})
         self.let_manual("true")
 
     def commit(self, files):
@@ -47,7 +79,7 @@ class Repository:
         (self.home / "behaviour").write_text(commands)
 
     def start(self, *words, **variables):
-        environment = {"HOME": str(self.home), "PATH": os.environ["PATH"]} | variables
+        environment = {"HOME": str(self.home), "PATH": f"{self.home}/bin:{os.environ['PATH']}"} | variables
         line = [sys.executable, "-B", HERE / "start.py", *words]
         return subprocess.Popen(line, cwd=self.folder, env=environment, stdout=subprocess.PIPE, text=True)
 
@@ -101,7 +133,7 @@ def test_uncommitted_changes_count_unless_they_are_left_out(repository):
 def test_a_failure_voids_an_earlier_pass_and_marks_a_later_one(repository):
     repository.gate()
     repository.let_manual("false")
-    assert repository.gate("--all", status=1) == BOTH
+    assert repository.gate("--all", status=1) == [*BOTH, "extra"]
 
     repository.let_manual("true")
     assert repository.gate() == ["manual"]
@@ -117,11 +149,36 @@ def test_a_stored_pass_names_its_flaky_tests(repository):
     assert "second try: a_test" in repository.output
 
 
-@pytest.mark.parametrize(("commands", "status"), [("echo SKIPPED: no root", 0), ("echo mended > main.rs", 1)])
-def test_a_suite_that_proves_nothing_gets_no_pass(repository, commands, status):
+def test_the_short_gate_names_what_it_leaves_to_the_full_one(repository):
+    assert repository.gate() == BOTH
+    assert repository.output.splitlines()[-3] == "== left to `make check`: extra"
+    assert "sim-program" not in repository.output
+
+    assert repository.gate("--full") == ["extra"]
+    assert "left to" not in repository.output
+    assert "sim-program" in repository.output
+
+
+@pytest.mark.parametrize(("commands", "reason"), SKIPS.values(), ids=SKIPS.keys())
+def test_a_skip_fails_the_gate_voids_the_pass_and_is_named_last(repository, commands, reason):
+    repository.gate()
     repository.let_manual(commands)
-    repository.gate(status=status)
-    assert repository.gate(status=status) == ["manual"]
+    repository.gate("--all", status=1)
+
+    skip, verdict, _commit = repository.output.splitlines()[-3:]
+    assert skip.startswith("== not run in manual: ")
+    assert skip.endswith(reason)
+    assert "NOT PASSED" in verdict
+
+    repository.let_manual("true")
+    assert repository.gate() == ["manual"]
+    assert "FLAKY" not in repository.output
+
+
+def test_a_suite_that_changes_the_checkout_gets_no_pass(repository):
+    repository.let_manual("echo mended > main.rs")
+    repository.gate(status=1)
+    assert repository.gate(status=1) == ["manual"]
 
 
 def test_a_damaged_pass_does_not_count(repository):
