@@ -1,5 +1,7 @@
-//! md5-crypt (`$1$`) and Apache's variant (`$apr1$`), which differ only in their prefix. No maintained library computes
-//! both.
+//! md5-crypt (`$1$`) and Apache's variant (`$apr1$`), which differ only in their prefix.
+//!
+//! `crypt3_rs` computes both, but refuses a salt with characters other than `./0-9A-Za-z`. PHP and OpenSSL accept such
+//! salts, so imported users would be locked out.
 
 use md5::{Digest, Md5};
 
