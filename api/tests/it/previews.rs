@@ -45,6 +45,17 @@ async fn a_replaced_list_of_a_group_warns_of_the_dropped_entry_and_the_wider_acc
 }
 
 #[tokio::test]
+async fn enabling_a_user_names_the_new_status() {
+    let server = Server::start().await;
+    add(&server, "/users", json!({"username": "ann", "status": 0, "permissions": {"/": ["*"]}})).await;
+
+    let preview = server.send(Method::POST, "/users/ann/preview", &json!({"status": 1})).await.json();
+
+    let change = json!({"field": "status", "before": "disabled", "after": "enabled", "group": "", "members": 0});
+    assert_eq!(preview["changes"], json!([change]));
+}
+
+#[tokio::test]
 async fn a_setting_without_effect_is_named_before_and_after_it_is_stored() {
     let server = Server::start().await;
     let filters = json!({"allowed_ip": ["10.0.0.0/8"], "file_patterns": [{"path": "/", "denied_patterns": ["*.exe"]}]});

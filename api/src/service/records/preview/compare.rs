@@ -148,7 +148,15 @@ impl States {
             let used = self.after.account(is.account).map(|account| account.used.at_least_zero()).unwrap_or_default();
             warnings.extend(quota_below_use([old.quota_size, new.quota_size], used.bytes.unsigned_abs()));
         }
-        (differences(&old.map(|old| self.rows(&old)).unwrap_or_default(), &self.rows(&new)), warnings)
+
+        let mut changes = differences(&old.map(|old| self.rows(&old)).unwrap_or_default(), &self.rows(&new));
+        for change in &mut changes {
+            // An enabled user has no row for its status, so the change would be shown as "disabled -> (none)".
+            if change.field == "status" && change.after.is_empty() {
+                change.after = "enabled".into();
+            }
+        }
+        (changes, warnings)
     }
 
     fn group(&self, name: &Name, members: &BTreeSet<Username>, preview: &mut Preview) -> Vec<ValueChange> {
