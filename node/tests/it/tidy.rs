@@ -2,6 +2,8 @@
 //! markers of unfinished work.
 
 mod api_layers;
+mod layers;
+mod session_layers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,10 @@
-//! A mount is one root folder in a session's view, with its storage, its quota account and its open uploads.
+//! A mount is one root folder in a session's view, with its storage and its quota account.
 //!
 //! Each file operation first finds the mount of its path with [`Session::resolve`]. The user's home is mounted at `/`
-//! from the login on. A virtual folder is opened at its first use.
+//! from the login on. A virtual folder is opened at its first use. The files here also give each operation its
+//! common steps: authorizing, reserving and freeing quota, and beginning a change of the storage.
+//!
+//! It may call none of the session's other folders. [`MountState`] only stores their `PerMount` structs.
 
 mod account;
 mod change;
@@ -38,8 +41,8 @@ pub(crate) use side_names::{claim_mark, is_jobs_side_name, pending_files_at};
 use crate::files::path::VPath;
 use crate::ledger::AccountHandle;
 use crate::rules::UploadPlace;
+use crate::session::Session;
 use crate::session::services::{CoreConfig, Services};
-use crate::session::{Session, file, reporting, resume, upload};
 use crate::storages::StorageState;
 
 /// The default mode of a new folder. The backend's umask applies.
@@ -69,11 +72,11 @@ pub(crate) struct MountState {
     pub last_published: Mutex<Option<InodeName>>,
     series: Mutex<series::Series>,
 
-    // The modules above `mount` keep their state here. Its fields are private to each of them.
-    pub resume: resume::PerMount,
-    pub reporting: reporting::PerMount,
-    pub file: file::PerMount,
-    pub upload: upload::PerMount,
+    // The folders above `mount` store their state here. Only each of them can read its own.
+    pub resume: crate::session::resume::PerMount,
+    pub reporting: crate::session::reporting::PerMount,
+    pub file: crate::session::file::PerMount,
+    pub upload: crate::session::upload::PerMount,
 }
 
 impl Deref for Mount {

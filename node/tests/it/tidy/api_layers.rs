@@ -1,7 +1,6 @@
 //! Checks that each module of `api` uses only the layers below its own.
 
-use std::collections::BTreeSet;
-
+use super::layers::{names_from, product_code};
 use super::{files, root, words};
 
 /// The layers from lowest to highest. The modules of one layer do not use each other.
@@ -18,22 +17,6 @@ const LAYERS: [&[&str]; 8] = [
 
 fn layer_of(module: &str) -> Option<usize> {
     LAYERS.iter().position(|layer| layer.contains(&module))
-}
-
-/// Returns the names that `code` takes from the crate's root. Its module lies `depth` levels below that root.
-fn names_from_root(code: &str, depth: usize) -> BTreeSet<&str> {
-    let relative_root = "super::".repeat(depth);
-    let paths = code.split("crate::").skip(1).chain(code.split(&relative_root).skip(1));
-
-    let mut names = BTreeSet::new();
-    for path in paths {
-        if path.starts_with('{') {
-            names.extend(words(path.split(';').next().unwrap()));
-        } else {
-            names.extend(words(path).next());
-        }
-    }
-    names
 }
 
 /// Returns the module from which `lib` exports `name`, or else `name` itself.
@@ -59,10 +42,8 @@ fn no_module_uses_a_higher_layer() {
         let layer = layer_of(module);
         assert!(layer.is_some(), "LAYERS lacks the module {module}");
 
-        let text = std::fs::read_to_string(file).unwrap();
-        let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-        let code = String::from_iter(product.lines().filter(|line| !line.trim_start().starts_with("//")));
-        for name in names_from_root(&code, path.iter().count()) {
+        let code = product_code(file);
+        for name in names_from("crate::", &code, path.iter().count()) {
             let used = origin(&lib, name);
             assert!(used == module || layer_of(used) < layer, "{path:?} uses {used}, which is not below {module}");
         }
@@ -77,8 +58,8 @@ fn no_module_uses_a_higher_layer() {
 fn an_import_is_seen_in_each_spelling() {
     let lib = "pub use rest::json::{\n    openapi,\n};";
     for code in ["use crate::rest::X;", "use crate::{a::{B}, rest};", "super::super::rest::x()", "crate::openapi()"] {
-        assert!(names_from_root(code, 2).iter().any(|name| origin(lib, name) == "rest"), "{code}");
+        assert!(names_from("crate::", code, 2).iter().any(|name| origin(lib, name) == "rest"), "{code}");
     }
 
-    assert!(names_from_root("use super::rest;", 2).is_empty());
+    assert!(names_from("crate::", "use super::rest;", 2).is_empty());
 }
