@@ -252,7 +252,7 @@ test-sftpgo: ## the comparisons with the real SFTPGo at SFTPGO_BIN; a skip is a 
 	$(MAKE) test-needs test-programs
 	set -e; SFTPGO_BIN=$$(realpath "$$SFTPGO_BIN"); export FLOTILLA_NO_SKIPS=1; \
 	  jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp -m sftpgo; \
-	  jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp -m sftpgo --capture no . bench_requests.py
+	  jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp -m sftpgo --capture no bench_requests.py
 
 test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 3 minutes)
 	jepsen/pytest.sh checker $(TARGET)/debug/flotilla $(TARGET)/tmp
