@@ -1,7 +1,7 @@
 //! An admitted session, with its connection, mounts and open files.
 //!
-//! Each of the folders `verb`, `upload`, `file`, `reporting`, `resume` and `mount` may call only the later ones. The
-//! file of a folder's name says what it does. The other modules here stand outside that order.
+//! Each of the folders `verb`, `upload`, `file`, `reporting`, `resume` and `mount` may call only the later ones in this
+//! list. The other modules here stand outside that order.
 
 pub(crate) mod bandwidth;
 mod channel;

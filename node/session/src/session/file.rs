@@ -2,8 +2,8 @@
 //!
 //! A handle here reads and writes the stored file itself ("in place"). A handle that writes a draft is in `upload`.
 //!
-//! It may call `reporting`, `resume` and `mount`. It also asks `upload` to copy a file before an edit, because a job
-//! may still need the old bytes.
+//! This module may call `reporting`, `resume` and `mount`. As an exception, it asks `upload` to copy a file before an
+//! edit. Otherwise a waiting job would deliver the edited bytes.
 
 pub(crate) mod attributes;
 mod directory;

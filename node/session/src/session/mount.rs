@@ -1,10 +1,11 @@
 //! A mount is one root folder in a session's view, with its storage and its quota account.
 //!
 //! Each file operation first finds the mount of its path with [`Session::resolve`]. The user's home is mounted at `/`
-//! from the login on. A virtual folder is opened at its first use. The files here also give each operation its
-//! common steps: authorizing, reserving and freeing quota, and beginning a change of the storage.
+//! from the login on. A virtual folder is opened at its first use.
 //!
-//! It may call none of the session's other folders. [`MountState`] only stores their `PerMount` structs.
+//! The operations also share the steps here: authorizing, beginning a change, and reserving and freeing quota.
+//!
+//! This module may call none of the session's other folders. [`MountState`] only stores their `PerMount` structs.
 
 mod account;
 mod change;
@@ -72,7 +73,7 @@ pub(crate) struct MountState {
     pub last_published: Mutex<Option<InodeName>>,
     series: Mutex<series::Series>,
 
-    // The folders above `mount` store their state here. Only each of them can read its own.
+    // The folders above `mount` store their state here. The fields are private, so that no other folder uses them.
     pub resume: crate::session::resume::PerMount,
     pub reporting: crate::session::reporting::PerMount,
     pub file: crate::session::file::PerMount,

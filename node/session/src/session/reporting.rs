@@ -1,9 +1,9 @@
 //! Tells the node's log, the history, hooks and automations what a session has done (protocol sections 12 and 23).
 //!
-//! It also knows which files the jobs of automations wait for, and it ends the links of a folder that is gone.
+//! It also finds the files that automations' jobs wait for, and ends the portal's links to a folder that is gone.
 //!
-//! It may call `resume` and `mount`. It also asks `file` and `upload` whether the session still writes a file, because
-//! such a file has not arrived yet.
+//! This module may call `resume` and `mount`. As an exception, it asks `file` and `upload` whether the session still
+//! writes a file. Otherwise a job could deliver an unfinished file.
 
 pub(crate) mod announcements;
 mod arrivals;

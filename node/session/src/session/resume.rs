@@ -1,9 +1,9 @@
-//! Tells a resume from a new upload, by the notes that the Raft log has of unfinished uploads (protocol section 11).
+//! Tells a resume from a new upload, by the Raft log's notes of unfinished uploads (protocol section 11).
 //!
-//! It decides what a stat shows and what an OPEN finds at such a name, and it ends the notes that are outdated. It never
-//! sees an open upload.
+//! [`Resumes`] decides what a stat shows and what an OPEN finds at the name of such an upload. It also ends the notes
+//! that a later file has outdated. It never sees an open upload.
 //!
-//! It may call `mount`.
+//! This module may call only `mount`.
 
 mod current_notes;
 mod kept;

@@ -3,7 +3,7 @@
 //! `stage` creates the draft. `handle` takes the client's requests and passes them to `draft`, which all handles of an
 //! upload share. `draft::publish` gives the file its name, and `draft::end` discards it or keeps it for a resume.
 //!
-//! It may call `file`, `reporting`, `resume` and `mount`.
+//! This module may call `file`, `reporting`, `resume` and `mount`.
 
 mod append_queue;
 mod draft;

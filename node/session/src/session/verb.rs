@@ -1,6 +1,6 @@
 //! Implements [`Files`] for a session, with one module per operation.
 //!
-//! It may call `upload`, `file`, `reporting`, `resume` and `mount`.
+//! This module may call `upload`, `file`, `reporting`, `resume` and `mount`.
 
 mod first_change;
 mod hard_link;

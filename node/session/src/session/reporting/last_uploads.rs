@@ -23,7 +23,7 @@ impl Mount {
         recent.push_back(path.clone());
     }
 
-    /// Returns the latest of these uploads that its client is about to rename to `path`.
+    /// Returns the latest remembered upload whose temporary name shows that its client will rename it to `path`.
     pub(crate) fn successor_of(&self, path: &VPath) -> Option<VPath> {
         let name = String::from_utf8_lossy(path.name()).to_lowercase();
         let is_successor =

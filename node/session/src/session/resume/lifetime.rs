@@ -13,7 +13,7 @@ const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 impl Resumes<'_> {
     /// Returns whether this session may continue a part. The portal may in every mode, because it checks the content.
-    pub(crate) fn resumes_parts(&self) -> bool {
+    pub(super) fn resumes_parts(&self) -> bool {
         self.mount.session.is_http() || self.mount.upload_mode() == UploadMode::Resumable
     }
 
