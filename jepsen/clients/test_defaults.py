@@ -1,4 +1,4 @@
-"""Each client logs in from the untidy machine as its own README shows, against a cluster and against sshd."""
+"""Each client logs in from the untidy machine as its own README shows."""
 
 import os
 import sys
@@ -69,8 +69,8 @@ def variables(machine, server):
 
 @pytest.mark.parametrize("credential", ["password", "key"])
 @pytest.mark.parametrize("client", CLIENTS)
-def test_a_client_stores_a_file_and_fetches_it(machine, server, client, credential):
+def test_a_client_stores_a_file_and_fetches_it(machine, flotilla, client, credential):
     if client == "sshfs" and not os.access("/dev/fuse", os.W_OK):
         pytest.skip("this machine has no FUSE")
-    machine.run(CLIENTS[client][credential == "key"], **variables(machine, server))
-    machine.assert_copied(server)
+    machine.run(CLIENTS[client][credential == "key"], **variables(machine, flotilla))
+    machine.assert_copied(flotilla)
