@@ -254,7 +254,7 @@ test-sftpgo: ## the comparisons with the real SFTPGo at SFTPGO_BIN; a skip is a 
 	  jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp -m sftpgo; \
 	  jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp -m sftpgo --capture no bench_requests.py
 
-test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 3 minutes)
+test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine (root; 3 minutes)
 	jepsen/pytest.sh checker $(TARGET)/debug/flotilla $(TARGET)/tmp
 	jepsen/pytest.sh clients $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
