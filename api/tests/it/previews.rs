@@ -47,12 +47,13 @@ async fn a_replaced_list_of_a_group_warns_of_the_dropped_entry_and_the_wider_acc
 #[tokio::test]
 async fn enabling_a_user_names_the_new_status() {
     let server = Server::start().await;
-    add(&server, "/users", json!({"username": "ann", "status": 0, "permissions": {"/": ["*"]}})).await;
+    let user = |status: u8| json!({"username": "ann", "status": status, "permissions": {"/": ["*"]}});
+    add(&server, "/users", user(0)).await;
 
-    let preview = server.send(Method::POST, "/users/ann/preview", &json!({"status": 1})).await.json();
+    let preview = server.send(Method::POST, "/users/ann/preview", &user(1)).await.json();
 
     let change = json!({"field": "status", "before": "disabled", "after": "enabled", "group": "", "members": 0});
-    assert_eq!(preview["changes"], json!([change]));
+    assert_eq!(preview["changes"], json!([change]), "{preview}");
 }
 
 #[tokio::test]
