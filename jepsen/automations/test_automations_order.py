@@ -91,6 +91,22 @@ def test_a_marker_follows_the_data_below_its_folder(user, way, step):
     assert await_delivered(orders, 10) == [f"/in/b/{name}" for name in names] + ["/in/b.done"]
 
 
+def test_run_and_enabling_right_after_an_upload_report_its_file_once(user):
+    orders = Automation(user, "--path /in --call erp --after 0s")
+    orders.cli("update", "--disable")
+    route = f"automations/{orders.name}"
+    enabled = user.cluster.get(route) | {"disabled": False}
+
+    # REST is quicker than the command line, so these requests would overtake an event that waits for its batch.
+    send(user, "in/early.csv")
+    ok(user.cluster.rest("POST", f"{route}/run", {}))
+    ok(user.cluster.rest("PUT", route, enabled))
+
+    send(user, "in/late.csv")
+    soon(lambda: "/in/late.csv" in delivered(orders))
+    assert [call["file"] for call in orders.await_calls(2)] == ["/in/early.csv", "/in/late.csv"]
+
+
 def test_a_marker_follows_data_whose_folder_is_renamed_after_it(user):
     orders = Automation(user, "--path /in --move-to /done --call erp --after 1h")
     send(user, "in/b/1.csv", "in/b/2.csv", "in/b.done")

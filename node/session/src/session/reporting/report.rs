@@ -100,7 +100,11 @@ impl Session {
     /// Queues an event, and waits until the client may be answered.
     async fn enqueue(&self, report: FileReport) -> Result<(), FileError> {
         let is_part = is_counted(&report) && !Detail::completes_download(&report.details);
-        let is_strict = report.owes_action || self.services.config.strict_events || is_part || self.is_matched(&report);
+
+        // An arrival for a disabled automation is awaited too. Otherwise its event could be logged after `automation
+        // run` and the enabling, and the file would get a second job.
+        let is_needed = is_part || self.is_matched(&report) || self.state().is_arrival(&report.event, &report.details);
+        let is_strict = report.owes_action || self.services.config.strict_events || is_needed;
         let announced = announcements::of(&self.state(), &report);
 
         let position = self.add_to_journal(report);

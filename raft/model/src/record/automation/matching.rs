@@ -244,6 +244,13 @@ impl State {
         self.automations_near(user).filter(matches).cloned().collect()
     }
 
+    /// Returns whether an event is an arrival for any automation, even a disabled one.
+    pub fn is_arrival(&self, event: &FileEvent, details: &[Detail]) -> bool {
+        let Some(user) = self.users.get(&event.username) else { return false };
+        self.all_automations_near(user)
+            .any(|row| row.spec.trigger == Trigger::Arrival && self.mismatch(&row.spec, event, details).is_none())
+    }
+
     /// Returns why the event does not match, or `None` if it does. Its user counts as it is now.
     pub fn mismatch(&self, spec: &AutomationSpec, event: &FileEvent, details: &[Detail]) -> Option<&'static str> {
         spec.mismatch(event, details, self.user(&event.username).map(Arc::as_ref), self.feature_level())
