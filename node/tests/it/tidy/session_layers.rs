@@ -59,20 +59,22 @@ impl Source {
         names
     }
 
-    /// Returns the methods that this file offers on types of other folders.
-    fn added_methods(&self, sources: &[Source]) -> Vec<&str> {
+    /// Returns the methods of this file that a lower folder could call without an import from this one.
+    fn offered_methods(&self, sources: &[Source]) -> Vec<&str> {
         let mut methods = Vec::new();
-        for rest in self.code.split("\nimpl ").skip(1) {
+        for rest in self.code.split("\nimpl").skip(1) {
             let block = rest.split("\n}").next().unwrap();
-            let owner = words(block).next().unwrap();
-            if sources.iter().any(|other| other.folder() == self.folder() && other.declares(owner)) {
+            // The words of one letter are generic parameters.
+            let owner = words(block).find(|word| word.len() > 1).unwrap();
+
+            // Each folder can reach a `PerMount` through `MountState`.
+            let is_own_type = sources.iter().any(|other| other.folder() == self.folder() && other.declares(owner));
+            if is_own_type && owner != "PerMount" {
                 continue;
             }
 
-            for line in block.lines() {
-                if line.starts_with("    pub ") || line.starts_with("    pub(crate) ") {
-                    methods.extend(words(line).skip_while(|word| *word != "fn").nth(1));
-                }
+            for line in block.lines().filter(|line| line.starts_with("    pub")) {
+                methods.extend(words(line).skip_while(|word| *word != "fn").nth(1));
             }
         }
         methods
@@ -84,8 +86,8 @@ impl Source {
     }
 
     fn calls(&self, method: &str) -> bool {
-        let spellings = [format!(".{method}("), format!("Mount::{method}"), format!("Session::{method}")];
-        spellings.iter().any(|call| self.code.contains(call))
+        let paths = ["Mount", "Session", "Self"].map(|owner| format!("{owner}::{method}"));
+        self.code.contains(&format!(".{method}(")) || paths.iter().any(|path| self.code.contains(path))
     }
 }
 
@@ -103,7 +105,7 @@ fn upward_uses(sources: &[Source]) -> BTreeSet<String> {
     }
 
     for callee in sources {
-        for method in callee.added_methods(sources) {
+        for method in callee.offered_methods(sources) {
             for caller in sources {
                 let is_lower = caller.layer().is_some() && caller.layer() < callee.layer();
                 if is_lower && caller.calls(method) {
@@ -133,7 +135,17 @@ fn no_folder_uses_a_higher_one() {
 
 #[test]
 fn an_upward_use_is_seen_in_each_spelling() {
-    let added = "\nimpl Mount {\n    pub(crate) async fn add_upload(&self) {\n    }\n}";
+    let added = "
+impl Mount {
+    pub(crate) async fn add_upload(&self) {}
+}
+impl<'a> Resumes<'a> {
+    pub(in crate::session) fn take_part(&self) {}
+}
+struct PerMount;
+impl PerMount {
+    pub fn count_uploads(&self) {}
+}";
     let found_in = |path: &str, code: &str| {
         let callee = Source { path: "upload/open_uploads.rs".to_owned(), code: added.to_owned() };
         let caller = Source { path: path.to_owned(), code: code.to_owned() };
@@ -148,6 +160,8 @@ fn an_upward_use_is_seen_in_each_spelling() {
         "use crate::files::{FileError, Files};",
         "self.mount\n    .add_upload()",
         "mounts.map(Mount::add_upload)",
+        "Self::take_part(self)",
+        "self.upload.count_uploads()",
     ] {
         assert_eq!(found_in("resume/notes.rs", code), 1, "{code}");
         assert_eq!(found_in("verb/open.rs", code), 0, "{code}");
