@@ -1,7 +1,8 @@
 //! Tells a resume from a new upload, by the Raft log's notes of unfinished uploads (protocol section 11).
 //!
 //! [`Resumes`] decides what a stat shows and what an OPEN finds at the name of such an upload. It also ends the notes
-//! that a later file has outdated. It never sees an open upload.
+//! that a later file has outdated. It never sees an open upload. The kept files themselves count against the quota, so
+//! `mount/parts.rs` removes them.
 //!
 //! This module may call only `mount`.
 

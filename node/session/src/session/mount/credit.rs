@@ -8,7 +8,7 @@ use super::Mount;
 use crate::files::FileError;
 use crate::ledger::{AccountHandle, CaptureGuard};
 
-/// The released name of this module, which filters in `log.level` may use.
+/// The released target of the log line below. Filters in `log.level` may use it.
 const LOG_TARGET: &str = "flotilla_session::session::mount::uploads";
 
 impl Mount {

@@ -27,7 +27,8 @@ pub(crate) struct AppendTurn {
 }
 
 impl Mount {
-    /// Remembers the size that a STAT has given, if any. The client's next append may resume from it.
+    /// Remembers the size that a STAT has given, or forgets the last one. An append that waits for its turn checks this
+    /// size afterwards. Otherwise a client could resume from an outdated size, and send a tail twice.
     pub(crate) fn note_stat(&self, path: VPath, size: Option<u64>) {
         *self.upload.last_stat.lock() = size.map(|size| (path, size));
     }

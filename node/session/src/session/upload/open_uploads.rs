@@ -28,7 +28,8 @@ impl Mount {
         self.upload.unpublished.lock().clone()
     }
 
-    /// Returns whether an unpublished upload is meant for exactly this path. Uploads by HTTP count too.
+    /// Returns whether an unpublished upload is meant for exactly this path. Unlike [`Self::find_upload`], it sees
+    /// uploads by HTTP too. Otherwise a job would stop waiting while another request still writes its file.
     pub(crate) fn has_upload_to(&self, path: &VPath) -> bool {
         self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes())
     }
