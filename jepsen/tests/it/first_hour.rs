@@ -29,6 +29,10 @@ async fn one_node_moves_to_a_share_and_grows_to_three_with_its_user_and_file() {
     fleet.serve(1).await.unwrap();
     fleet.until_ready(1).await.unwrap();
 
+    // A node logs its new address just after it has become ready. An earlier token would name the old address.
+    let is_logged = async || Ok(fleet.view(1).await?.to_string().contains(&reachable));
+    fleet.until("node 1 has its new address", is_logged).await.unwrap();
+
     for machine in [2, 3] {
         let token = fleet.token(1).await.unwrap();
         fleet.join(machine, &token).await.unwrap().ok().unwrap();

@@ -13,12 +13,12 @@ use crate::cluster::{LONG, Running, Testbed, leader, put_token, request, soon};
 use crate::folder::copy;
 use crate::recover::{kill, recover_when_closed};
 
-/// Returns the folder of a killed node, once its last threads have unlocked it and have written the roster.
+/// Returns the folder of a killed node, once its last threads have unlocked it and have written their files.
 async fn closed_folder(bed: &Testbed, node: u64) -> PathBuf {
     let folder = bed.config(node).data_dir;
     let lock = fs::File::open(folder.join("LOCK")).expect("the lock file");
     soon(|| flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok()).await;
-    soon(|| !folder.join("ROSTER.new").exists()).await;
+    soon(|| !folder.join("ROSTER.new").exists() && !folder.join("START.new").exists()).await;
     folder
 }
 
@@ -72,6 +72,8 @@ async fn an_old_copy_stays_refused_through_restarts_until_it_is_recovered() {
         kill(&bed, &mut nodes, 3).await;
     }
 
+    // The killed node shares this process, so it may still be saving its refusal. Two writers would damage that file.
+    closed_folder(&bed, 3).await;
     let alone = bed.start(3).await.handle.status().trouble.concat();
     assert!(alone.contains("stays refused"), "broken promise P4: a restart has ended the refusal");
 
