@@ -90,5 +90,9 @@ fn needs_event(operation: &Operation) -> Option<bool> {
     let is_upload = operation.f.ends_with(".put")
         || operation.f == "W4.shared"
             && matches!(operation.asked["how"].as_str(), Some("put" | "write" | "append" | "resize"));
-    is_upload.then(|| operation.is_ok() && operation.answer["after_failed_write"].is_null())
+
+    // A resume at the file's end sends nothing, so it has no event. An unanswered attempt has stored that file.
+    let resumed_at = &operation.answer["resumed_at"];
+    let was_whole = !resumed_at.is_null() && *resumed_at == operation.asked["size"];
+    is_upload.then(|| operation.is_ok() && operation.answer["after_failed_write"].is_null() && !was_whole)
 }

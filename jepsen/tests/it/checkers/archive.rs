@@ -21,7 +21,7 @@ fn an_acknowledged_upload_needs_one_event_and_no_upload_has_two() {
             recorder.invoke(1, "W5.put", put(1)).ok(Value::Null);
             recorder.invoke(2, "W5.put", put(2)).info("no answer");
             recorder.observe(UNANSWERED, put(3));
-            recorder.invoke(3, "W4.put", put(3)).ok(json!({"resumed_at": 3}));
+            recorder.invoke(3, "W4.put", put(3)).ok(json!({"resumed_at": 2}));
             recorder.invoke(4, "W4.shared", json!({"user": "u", "path": "/s", "how": "append"})).ok(Value::Null);
             let events = sizes.iter().map(|size| json!(["u", "/n", size]));
             recorder.observe(UPLOADS, events.chain(vec![json!(["u", "/s", 9]); shared]).collect());
@@ -31,6 +31,17 @@ fn an_acknowledged_upload_needs_one_event_and_no_upload_has_two() {
     assert!(with(&[1, 2, 3, 3], 1).is_empty());
     assert_eq!(with(&[2, 3], 0), ["H-lost"; 2]);
     assert_eq!(with(&[1, 1, 2, 2, 3, 3, 3], 2), ["H-double"; 4]);
+}
+
+#[test]
+fn a_resume_that_finds_the_whole_file_needs_no_event() {
+    let found = violations(|recorder| {
+        let put = json!({"user": "u", "path": "/n", "size": 3, "content": 3});
+        recorder.observe(UNANSWERED, put.clone());
+        recorder.invoke(1, "W4.put", put).ok(json!({"resumed_at": 3}));
+        recorder.observe(UPLOADS, json!([]));
+    });
+    assert!(found.is_empty(), "{found:?}");
 }
 
 #[test]
