@@ -1,5 +1,5 @@
-//! Converts the hashes of Spring Security, Dovecot and ASP.NET Identity, and digests with a separate salt, to stored
-//! forms.
+//! Converts the hashes of Spring Security, Dovecot, ASP.NET Identity and Galaxy, and digests with a separate salt, to
+//! stored forms.
 //!
 //! A conversion chooses a form that older nodes verify, if there is one. It checks no cost, because `check_hash` bounds
 //! the result like any other hash.
@@ -39,7 +39,7 @@ pub(crate) fn convert(text: &str) -> Option<String> {
     if text.len() > MAX_PASSWORD_BYTES {
         return None;
     }
-    let Some((scheme, rest)) = split_scheme(text) else { return aspnet_identity(text) };
+    let Some((scheme, rest)) = split_scheme(text) else { return galaxy(text).or_else(|| aspnet_identity(text)) };
 
     let scheme = scheme.to_ascii_uppercase();
     if LABELS.iter().any(|(label, start)| *label == scheme && rest.starts_with(start)) {
@@ -124,6 +124,22 @@ fn dovecot(scheme: &str, rest: &str) -> Option<String> {
         _ if is_digest && matches!(encoding, "HEX" | "B64" | "BASE64") => Some(format!("{{{name}}}{rest}")),
         _ => None,
     }
+}
+
+/// Converts `PBKDF2$FUNCTION$ROUNDS$SALT$KEY`. Galaxy hashes the salt's text as it is, although that is base64.
+fn galaxy(text: &str) -> Option<String> {
+    const KEY_BYTES: usize = 24;
+    let fields = Vec::from_iter(text.strip_prefix("PBKDF2$")?.split('$'));
+    let [function, rounds, salt, key] = fields[..] else { return None };
+
+    let hmac = match function {
+        "sha1" => Hmac::Sha1,
+        "sha256" => Hmac::Sha256,
+        "sha512" => Hmac::Sha512,
+        _ => return None,
+    };
+    let key = STANDARD.decode(key).ok().filter(|key| key.len() == KEY_BYTES)?;
+    Some(pbkdf2(hmac, rounds.parse().ok()?, salt.as_bytes(), &key))
 }
 
 /// Version 2 has the byte 0, a salt and a key. Version 3 has the byte 1, and then the HMAC, the rounds and the salt's

@@ -2,7 +2,7 @@
 //!
 //! In `foreign.tsv`, Dovecot's hashes were made with `doveadm pw` 2.3.19. Those of ASP.NET Identity are vectors of its
 //! `PasswordHasherTest`, and Spring's are vectors of its `PasswordEncoderFactoriesTests`. PHP computed those of
-//! WordPress and of Spring 5.8.
+//! WordPress and of Spring 5.8. Python's `hashlib` computed Galaxy's, as its module `security.passwords` defines it.
 
 use flotilla_auth::foreign::is_newer_form;
 use flotilla_auth::password::check_hash;
