@@ -27,7 +27,8 @@ pub enum Verb {
     /// Replaces a user's password, and nothing else.
     ResetPassword,
     DeleteUser,
-    /// Hands a user that admins have edited back to its directory, or links it to another entry there.
+    /// Hands a user that admins have edited back to its directory, or links it to another entry there. Taking a user
+    /// from its import needs the same rights.
     ResetDirectoryUser,
     /// Asks the directories about a name.
     CheckDirectories,
@@ -242,6 +243,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Users/UpdateUser", Verb::UpdateUser),
     ("/flotilla.admin.v1.Users/ResetPassword", Verb::ResetPassword),
     ("/flotilla.admin.v1.Users/DeleteUser", Verb::DeleteUser),
+    ("/flotilla.admin.v1.Users/TakeOverUser", Verb::ResetDirectoryUser),
     ("/flotilla.admin.v1.Users/MakeFolders", Verb::UpdateUser),
     ("/flotilla.admin.v1.Users/PreviewUpdate", Verb::UpdateUser),
     ("/flotilla.admin.v1.Previews/CreateUser", Verb::CreateUser),
@@ -309,6 +311,8 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Directories/ResetDirectoryUser", Verb::ResetDirectoryUser),
     ("/flotilla.admin.v1.Directories/CheckDirectories", Verb::CheckDirectories),
     ("/flotilla.admin.v1.Directories/LinkDirectoryUser", Verb::ResetDirectoryUser),
+    ("/flotilla.admin.v1.Directories/ListLeftovers", Verb::CheckDirectories),
+    ("/flotilla.admin.v1.Directories/SettleLeftovers", Verb::ResetDirectoryUser),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/GetActivity", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
@@ -375,6 +379,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Imports/FindFolders", Verb::Import),
     ("/flotilla.admin.v1.Imports/BeginRun", Verb::Import),
     ("/flotilla.admin.v1.Imports/AdvanceRun", Verb::Import),
+    ("/flotilla.admin.v1.Imports/HandOverGroups", Verb::Import),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Verb::Inspect),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Inspect),
 ];

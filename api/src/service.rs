@@ -156,6 +156,7 @@ pub struct Service {
     ftp: Option<dry_run::FtpOffer>,
     lacks_portal: bool,
     min_password_length: usize,
+    revokes_as_sftpgo: bool,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
     pub(crate) loads: progress::Loads,
@@ -186,6 +187,7 @@ impl Service {
             ftp: None,
             lacks_portal: false,
             min_password_length: 0,
+            revokes_as_sftpgo: false,
             begun: tokio::time::Instant::now(),
             loads: progress::Loads::default(),
             reports: monitor::ReportCache::default(),
@@ -197,6 +199,15 @@ impl Service {
 
     pub fn with_min_password_length(self, min_password_length: usize) -> Service {
         Service { min_password_length, ..self }
+    }
+
+    pub fn with_revocations_of_sftpgo(self, revokes_as_sftpgo: bool) -> Service {
+        Service { revokes_as_sftpgo, ..self }
+    }
+
+    /// Returns whether the requests that end a credential in SFTPGo do so here.
+    pub(crate) fn revokes_as_sftpgo(&self) -> bool {
+        self.revokes_as_sftpgo
     }
 
     /// Adds the node's archive. Without it, the history reaches only as far back as the replicated state.

@@ -1,8 +1,9 @@
-"""Tests the requests that revoke a credential in SFTPGo. Here the credential stays, and the answer says so."""
+"""Tests the requests that revoke a credential in SFTPGo. By default the credential stays, and the answer says so."""
 
 import pytest
 import requests
-from support.ftp_cluster import PASSWORD_HASH
+from support.directories import ACCEPTED, REFUSED, attempt
+from support.ftp_cluster import PASSWORD_HASH, FtpCluster, FtpUser
 from support.servers import ok
 
 
@@ -60,3 +61,32 @@ def test_turning_api_keys_off_names_the_keys_that_still_work(cluster, before, af
     named = [key.split(".")[0] in text for text in warnings(answer, "filters.allow_api_key_auth")]
     assert named == ([True] if is_warned else [])
     ok(requests.get(f"{cluster.admins[0]}/api/v2/users?limit=1", headers={"x-sftpgo-api-key": key}))
+
+
+def test_the_setting_lets_these_requests_end_the_credential(tmp_path):
+    for cluster in FtpCluster(tmp_path).serve("[admin]\nrevoke_as_sftpgo = true\n", nodes=1):
+        kept, emptied, loaded = (FtpUser(cluster, cluster.files).name for _ in range(3))
+        ok(cluster.rest("PUT", f"users/{kept}", cluster.get(f"users/{kept}")))
+        ok(cluster.rest("PUT", f"users/{emptied}", cluster.get(f"users/{emptied}") | {"password": ""}))
+        ok(cluster.rest("POST", "loaddata", {"users": [cluster.get(f"users/{loaded}")]}))
+        assert [attempt(cluster, name) for name in [kept, emptied, loaded]] == [ACCEPTED, REFUSED, REFUSED]
+
+        admin = {"username": "robot", "permissions": ["view_users"], "password": PASSWORD_HASH}
+        ok(cluster.rest("POST", "admins", admin))
+        created = ok(cluster.rest("POST", "apikeys", {"name": "robot", "scope": 1, "admin": "robot"}))
+        assert "--allow-api-key-auth" in created.headers["Flotilla-Warning"]
+        key = created.json()["key"]
+        for is_allowed in [True, False]:
+            ok(cluster.rest("PUT", "admins/robot", admin | {"filters": {"allow_api_key_auth": is_allowed}}))
+            answer = requests.get(f"{cluster.admins[0]}/api/v2/users", headers={"x-sftpgo-api-key": key})
+            assert answer.status_code == (200 if is_allowed else 401)
+
+
+def test_a_load_refuses_an_unknown_field_inside_a_mount(cluster, create, user):
+    folder = create("folders", mapped_path=str(cluster.files.folder / f"{user.name}-docs"))
+    mount = {"name": folder, "virtual_path": "/docs", "readonly": True}
+
+    loaded = cluster.get(f"users/{user.name}") | {"virtual_folders": [mount]}
+    answer = cluster.rest("POST", "loaddata", {"users": [loaded]})
+
+    assert answer.status_code == 400 and "readonly" in answer.text

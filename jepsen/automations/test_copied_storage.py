@@ -226,6 +226,25 @@ def test_run_follows_a_move_and_names_what_it_cannot_know(cluster):
     assert orders.found()[0] == []
 
 
+def test_a_waiting_job_follows_a_move_and_takes_no_file_of_another_home(cluster):
+    moved, renamed, changed = (FtpUser(cluster, cluster.files) for _ in range(3))
+    orders = {user: Orders(user, "--move-to", "1h") for user in [moved, renamed, changed]}
+    for user in orders:
+        user.client().write("a", b"AAA")
+        user.await_logout()
+    homes = {user: cluster.files.folder / f"new-{user.name}" for user in orders}
+
+    cluster.cli("move", "start", moved.name, "--home-dir", homes[moved], "--grace-seconds", "0", "--wait")
+    renamed.home.rename(homes[renamed])
+    homes[changed].mkdir()
+    (homes[changed] / "a").write_bytes(b"BBB")
+    for user in [renamed, changed]:
+        cluster.cli("user", "update", user.name, "--home-dir", homes[user])
+
+    assert [jobs.outcomes(1) for jobs in orders.values()] == [["AAA"], ["AAA"], ["failed"]]
+    assert (homes[changed] / "a").read_bytes() == b"BBB"
+
+
 def test_run_names_the_files_that_the_old_cluster_may_have_delivered(cluster):
     user = FtpUser(cluster, cluster.files)
     orders = Orders(user, "--copy-to", "0s")

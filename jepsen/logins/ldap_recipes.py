@@ -9,10 +9,12 @@ from support.processes import Processes, free_port, run, soon
 from support.servers import ok
 
 MANUAL = (Path(__file__).parents[2] / "docs/directories.md").read_text()
-OPENLDAP, PPOLICY, ACTIVE_DIRECTORY = re.findall(r"```toml\n(.*?)```", MANUAL.split("## SFTPGo's hooks")[0], re.DOTALL)
+OPENLDAP, PPOLICY, ACTIVE_DIRECTORY = re.findall(r"```toml\n(.*?)```", MANUAL, re.DOTALL)[:3]
+CREDENTIALS_ONLY = re.search(r"## A table whose passwords LDAP checks.*?```toml\n(.*?)```", MANUAL, re.DOTALL)[1]
 BASE, SERVICE_PASSWORD = "dc=example,dc=com", "Service-password-1"
 SLAPD = """include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
+include /etc/ldap/schema/nis.schema
 attributetype ( 1.3.6.1.4.1.24552.500.1.1.1.13 NAME 'sshPublicKey' SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
 modulepath /usr/lib/ldap
 moduleload back_mdb
@@ -117,14 +119,17 @@ class SambaDomain(LdapServer):
 class RecipeNode(FtpCluster):
     """Only the recipe's hosts and paths are replaced. Its first server is down."""
 
-    def start(self, recipe, server):
+    def localize(self, recipe, server):
         (password := server.folder / "ldap.password").write_text(SERVICE_PASSWORD)
         password.chmod(0o600)
         recipe = re.sub(r"ldaps://\w+1\.example\.com", f"ldaps://127.0.0.1:{free_port()}", recipe)
         recipe = re.sub(r"ldaps://\w+2\.example\.com", server.url, recipe)
         recipe = recipe.replace("/etc/flotilla", str(server.folder))
-        recipe = recipe.replace("/srv/flotilla", str(self.folder / "files"))
-        super().start("[sftp.penalties]\nexempt = ['127.0.0.1']\n", nodes=1, per_node={0: recipe})
+        return recipe.replace("/srv/flotilla", str(self.folder / "files"))
+
+    def start(self, recipe, server):
+        directory = self.localize(recipe, server)
+        super().start("[sftp.penalties]\nexempt = ['127.0.0.1']\n", nodes=1, per_node={0: directory})
         ok(self.rest("POST", "folders", {"name": "books", "mapped_path": str(self.files.folder / "books")}))
         settings = {"filters": {"allow_certificates": True}}
         ok(self.rest("POST", "groups", {"name": "partners", "user_settings": settings}))

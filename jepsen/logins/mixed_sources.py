@@ -132,13 +132,14 @@ class Site(FtpCluster):
             *map(json.dumps, [permissions, groups, filters]),
         )
 
-    def run_round(self):
+    def run_round(self, *options):
         """Returns all that the command prints."""
         source = ["--source", "crm", "--url-file", self.url_file, "--table", "partners", "--checked-by", "corp"]
         fields = [f"--field={column}={column}" for column in COLUMNS]
         applying = ["--plan", self.folder / "crm.plan", "--skip-refused", "--disable-at-most", 100, "--apply"]
         connection = ["--endpoint", self.admins[0], "--token-file", self.folder / "admin.token"]
-        return run("sh", "-c", '"$@" 2>&1', "sh", PROGRAM, "import", "sql", *source, *fields, *applying, *connection)
+        words = [*source, *fields, *applying, *options, *connection]
+        return run("sh", "-c", '"$@" 2>&1', "sh", PROGRAM, "import", "sql", *words)
 
     def set_status(self, who, name, is_open):
         """Returns whether the node accepts the change from `who`, which is `admin` or `tenant`."""

@@ -5,6 +5,8 @@ import uuid
 from pathlib import Path
 
 import pytest
+from support.directories import Hooks, whole
+from support.ftp_cluster import FtpCluster, FtpUser
 from support.logins import CUT, TWO_STEPS, Console, Steps, new_admin, openssh, putty, reasons
 from support.processes import CommandFailed, run
 from support.servers import ok
@@ -92,6 +94,26 @@ def test_revoking_the_authoritys_own_key_revokes_all_its_certificates(cluster, u
     pytest.raises(CUT, client.listdir)
     assert not openssh(user, KEYS_ONLY, key=key)
     assert f"{fingerprint} is revoked" in reasons(user)
+
+
+def test_a_hook_that_checks_certificates_can_refuse_a_valid_one_and_admits_no_other(tmp_path):
+    hooks, authority = Hooks(), new_key(tmp_path)
+    section = f"[[directory]]\nname = 'auth'\nkind = 'external-auth'\nhook = '{hooks.url}/auth'\n"
+    section += f"home_below = '{tmp_path}/files'\nchecks_certificates = true\n"
+
+    for cluster in FtpCluster(tmp_path).serve(section, nodes=1):
+        cluster.cli("authority", "add", "ours", "--key-file", f"{authority}.pub")
+        user = FtpUser(cluster, cluster.files, filters=ALLOWED | {"checked_by": "auth"})
+        key, forged = (signed(signer, "-n", user.name) for signer in [authority, new_key(tmp_path)])
+        certificate = " ".join(Path(f"{key}-cert.pub").read_text().split()[:2])
+
+        accepted = whole(user.name, home_dir=str(user.home), filters=ALLOWED)
+        hooks.answers["auth", user.name] = lambda asked, yes=accepted: yes if "-cert-" in asked["public_key"] else 403
+        assert openssh(user, KEYS_ONLY, key=key) and not openssh(user, KEYS_ONLY, key=forged)
+        assert f"{certificate}\n" in [asked["public_key"] for asked in hooks.asked["auth", user.name]]
+
+        hooks.answers["auth", user.name] = lambda _: 403
+        assert not openssh(user, KEYS_ONLY, key=key)
 
 
 def test_the_console_manages_authorities(cluster, tmp_path):

@@ -13,6 +13,7 @@ import pytest
 from mixed_release import restore
 from mixed_sources import LDAP_GROUPS, WAYS, serving
 from mixed_story import Story
+from owned_story import OwnedStory
 from support.directories import REFUSED, attempt, reason, whole
 from support.servers import ok
 
@@ -159,6 +160,32 @@ def test_no_source_undoes_what_another_has_said(begin, seed):
             story.log_in(name)
             story.open("admin", name)
         assert story.log_in(name) is not None
+
+
+@pytest.mark.parametrize("seed", seeds())
+def test_with_both_switches_a_user_has_the_rights_of_its_row_or_is_kept_out(begin, seed):
+    earlier = begin()
+    steps = RandomSteps(earlier, seed)
+    for _ in range(PEOPLE_AT_ONCE):
+        steps.add_person()
+    for _ in range(STEPS // 3):
+        steps.take()
+
+    story = OwnedStory(earlier)
+    steps = RandomSteps(story, seed)
+    for _ in range(STEPS):
+        steps.take()
+
+    # At last every party lets everybody in, and the table takes the users that LDAP has created.
+    for name in story.accounts:
+        story.write_row(name, is_open=True, is_refused=False, has_role=has_role(name))
+    story.run_round("--overwrite", "*")
+    story.strangers.clear()
+    for name, account in story.accounts.items():
+        if account.is_locked:
+            story.set_locked(name, False)
+        story.open("admin", name)
+        assert [story.log_in(name, way) for way in WAYS] == [story.rows[name].gives] * len(WAYS)
 
 
 def test_a_login_undoes_nothing_that_a_round_or_an_admin_has_said(story):

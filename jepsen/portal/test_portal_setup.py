@@ -124,3 +124,20 @@ def test_a_setup_that_cannot_be_finished_is_refused_or_named(user):
     assert "cannot be finished" in ok(user.cluster.rest("PUT", f"users/{user.name}", closed)).text
     with pytest.raises(CommandFailed, match="HTTP is denied"):
         demand(user, "--password")
+
+
+def test_a_user_whom_an_import_owns_enrols_codes_and_changes_nothing_else(cluster, tmp_path):
+    name = cluster.record()["username"]
+    filters = {"portal": ["files", "password", "keys", "codes"]}
+    row = {"username": name, "password": PASSWORD, "status": 1, "permissions": {"/": ["*"]}, "filters": filters}
+    (tmp_path / "dump.json").write_text(json.dumps({"users": [row]}))
+    options = ["--source", name, "--plan", tmp_path / "plan", "--password-format", "clear", "--owns-users", "--apply"]
+    cluster.cli("import", "sftpgo", tmp_path / "dump.json", *options)
+
+    browser = Browser(cluster)
+    ok(browser.log_in(name))
+    page = browser.get("/account").text
+    assert "?do=codes" in page and "?do=password" not in page and "?do=add-key" not in page
+
+    answer = browser.submit("/account?do=password", password=PASSWORD, new_password=NEW, again=NEW)
+    assert answer.status_code == 400 and f"the import {name} owns" in answer.text

@@ -14,10 +14,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use async_trait::async_trait;
-use flotilla_api::Service;
 use flotilla_api::service::records::preview::flaws_of_settings;
 use flotilla_api::sources::directories::{Answer, AnswerOutcome, DirectoryBounds, DirectoryLogins};
+use flotilla_api::{Code, Service};
 use flotilla_auth::password::MAX_PASSWORD_BYTES;
+use flotilla_model::Name;
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, Finding, LoginUnavailable, Question};
 use flotilla_session::credentials::recheck::RecheckPolicy;
@@ -39,12 +40,22 @@ const DEFAULT_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 struct Configured {
     source: Box<dyn Source>,
     bounds: DirectoryBounds,
+    /// The groups that have a `member_of`.
+    mapped_groups: Vec<Name>,
     timeout: Duration,
     recheck_policy: RecheckPolicy,
     permits: Semaphore,
     accepted: AcceptedLogins,
     /// The reference is weak because the service holds the session core, which holds the directories.
     service: Weak<Service>,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the answer was not stored: {why}")]
+struct NotStored {
+    why: String,
+    /// Whether the same answer would be refused again.
+    is_lasting: bool,
 }
 
 /// Returns the node's directories in the order in which they are asked.
@@ -57,6 +68,7 @@ pub fn open(config: &Config, service: &Arc<Service>, stores: &Arc<UserStores>) -
         all.push(Arc::new(Configured {
             source: source(section, Arc::downgrade(service)).with_context(|| format!("directory {}", section.name))?,
             bounds: bounds(section),
+            mapped_groups: mapped_groups(section),
             timeout: Duration::from_secs(section.timeout_seconds),
             recheck_policy: recheck_policy(section),
             permits: Semaphore::new(MAX_QUESTIONS),
@@ -78,7 +90,8 @@ pub fn preflight(section: &DirectorySection) -> Result<()> {
 fn source(section: &DirectorySection, service: Weak<Service>) -> Result<Box<dyn Source>> {
     Ok(match section.kind {
         DirectoryKind::ExternalAuth => {
-            Box::new(external_auth::ExternalAuth { hook: Hook::new(section)?, scope: section.scope })
+            let DirectorySection { scope, checks_certificates, .. } = *section;
+            Box::new(external_auth::ExternalAuth { hook: Hook::new(section)?, scope, checks_certificates })
         }
         DirectoryKind::PreLogin => {
             Box::new(pre_login::PreLogin { hook: Hook::new(section)?, name: section.name.clone(), service })
@@ -102,11 +115,17 @@ fn recheck_policy(section: &DirectorySection) -> RecheckPolicy {
     }
 }
 
+fn mapped_groups(section: &DirectorySection) -> Vec<Name> {
+    let mapped = section.groups.iter().filter(|group| group.member_of.is_some());
+    mapped.filter_map(|group| flotilla_auth::name::record_name(&group.name).ok()).collect()
+}
+
 fn bounds(section: &DirectorySection) -> DirectoryBounds {
     let section = section.clone();
     DirectoryBounds {
         name: section.name,
         new_users_only: section.new_users_only,
+        credentials_only: section.credentials_only,
         after_import: section.after_import.and_then(|name| flotilla_auth::name::record_name(&name).ok()),
         is_hook: !matches!(section.kind, DirectoryKind::Ldap | DirectoryKind::Tahoe),
         home_below: section.home_below,
@@ -131,6 +150,14 @@ impl Directory for Configured {
         self.source.replaces_passwords()
     }
 
+    fn creates_users(&self) -> bool {
+        !self.bounds.credentials_only
+    }
+
+    fn mapped_groups(&self) -> &[Name] {
+        &self.mapped_groups
+    }
+
     fn recheck_policy(&self) -> RecheckPolicy {
         self.recheck_policy
     }
@@ -140,12 +167,22 @@ impl Directory for Configured {
             return None;
         }
         let mut answer = None;
-        let verdict = self.decide(question, &mut answer).await.map_err(|error| format!("{error:#}"));
-        let (entry, warnings) = answer.map(|answer| (answer.entry, answer.warnings)).unwrap_or_default();
+        let verdict = self.decide(question, &mut answer).await;
+        let is_outage = verdict.as_ref().is_err_and(|error| error.is::<Outage>());
+        let verdict = verdict.map_err(|error| format!("{error:#}"));
+
+        let demotion = match (&verdict, &answer) {
+            (Ok(DirectoryVerdict::Accepted(user)), Some(answer)) => answer.demotion(user),
+            _ => None,
+        };
+        let (entry, mut warnings) = answer.map(|answer| (answer.entry, answer.warnings)).unwrap_or_default();
+        warnings.extend(demotion.clone());
+
         let mut notes = Vec::from_iter(entry.iter().map(|entry| format!("the entry is {}", entry.dn)));
         notes.extend(entry.iter().flat_map(|entry| &entry.member_of).map(|dn| format!("it is a member of {dn}")));
         let is_unknown = matches!(&verdict, Ok(DirectoryVerdict::Refused(why)) if why.ends_with(source::NO_SUCH_USER));
-        Some(Finding { entry: entry.map(|entry| entry.id), is_unknown, notes: [notes, warnings].concat(), verdict })
+        let notes = [notes, warnings].concat();
+        Some(Finding { entry: entry.map(|entry| entry.id), is_unknown, is_outage, demotion, notes, verdict })
     }
 
     async fn log_in(&self, question: &Question<'_>) -> Result<DirectoryVerdict, LoginUnavailable> {
@@ -226,14 +263,24 @@ impl Configured {
                 Reply::User(answer) => last.insert(*answer),
             };
         let outcome = DirectoryLogins::new(&service).accept_answer(&self.bounds, question, answer).await;
-        outcome.map_err(|error| anyhow!("the answer was not stored: {}", error.message))
+        outcome.map_err(|error| NotStored { is_lasting: error.code == Code::Invalid, why: error.message }.into())
     }
 
     fn unavailable(&self, question: &Question<'_>, error: &anyhow::Error) -> LoginUnavailable {
         let has_cache = question.user.is_some_and(|user| user.rules.external_auth_cache_seconds > 0);
         let password = Credential::Password(String::new().into());
         let takes_passwords = self.source.takes(&Question { credential: &password, ..*question });
+
+        // A tenant sees the refused logins of its users, and a refused home or mount can name another tenant's user.
+        let has_tenant = question.user.is_some_and(|user| user.role.is_some());
+        let lasting = error.downcast_ref::<NotStored>().filter(|error| error.is_lasting);
+        let lasting_cause = lasting.map(|NotStored { why, .. }| {
+            let shown = if has_tenant && !why.starts_with("groups:") { "see `flotilla directory list`" } else { why };
+            format!("the answer of directory {} cannot be stored: {shown}", self.name())
+        });
+
         LoginUnavailable {
+            lasting_cause,
             for_client: format!("directory {} gave no usable answer, try again later", self.name()),
             for_operator: format!("{:?}: {error:#}", question.username),
             is_outage: error.is::<Outage>() && takes_passwords && !has_cache,

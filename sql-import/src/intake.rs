@@ -97,7 +97,9 @@ impl<'a> Intake<'a> {
     pub fn begin(&mut self, columns: &[impl AsRef<str>], known: Mapping) -> Result<()> {
         let columns: Vec<String> = columns.iter().map(|column| column.as_ref().to_owned()).collect();
         let mut mapping = std::mem::take(&mut self.layout.mapping).with_defaults(known);
-        if let Some(unknown) = mapping.fields.keys().find(|name| !FIELDS.iter().any(|field| field.name == *name)) {
+        if let Some(unknown) =
+            mapping.fields.keys().chain(&mapping.required).find(|name| !FIELDS.iter().any(|field| field.name == *name))
+        {
             bail!("{unknown:?} is not a field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
         }
         check_exclusions(&mapping, &columns)?;
@@ -145,6 +147,10 @@ impl<'a> Intake<'a> {
         mapping.fields =
             self.mapper.fields.iter().map(|bound| (bound.field.name.to_owned(), bound.rule.clone())).collect();
         ensure!(mapping.fields.contains_key("username"), MissingUsernameColumn { columns, choices });
+        for name in &mapping.required {
+            let has_column = mapping.fields.contains_key(name) || self.layout.lost_columns.contains_key(name);
+            ensure!(has_column, "{name} is required, but no column gives it: say `--field {name}=COLUMN`");
+        }
         ensure!(
             mapping.salt_order.is_some() == mapping.fields.contains_key("password_salt"),
             "a salt needs both --field password_salt=COLUMN and --salt-order"

@@ -18,6 +18,7 @@ pub mod suggest;
 pub mod summary;
 pub mod survey;
 mod unused;
+pub mod user_list;
 mod value;
 mod web_access;
 

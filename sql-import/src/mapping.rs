@@ -55,6 +55,9 @@ pub struct Mapping {
     /// column that the source lacks is not an error.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub harmless: Vec<String>,
+    /// The fields whose cells must not be empty. The old server may have kept such a row's user out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub required: Vec<String>,
     /// The names of the user fields, single filters (`filters.NAME`) and source columns to leave out of the import.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
@@ -177,6 +180,7 @@ impl Mapping {
             no_password_for_unknown: self.no_password_for_unknown || defaults.no_password_for_unknown,
             unserved: [defaults.unserved, self.unserved].concat(),
             harmless: [defaults.harmless, self.harmless].concat(),
+            required: [defaults.required, self.required].concat(),
             without: [defaults.without, self.without].concat(),
             fields: defaults.fields.into_iter().chain(self.fields).collect(),
             homes: defaults.homes.into_iter().chain(self.homes).collect(),
@@ -201,7 +205,7 @@ impl Mapping {
         feeding.iter().any(is_covered) || field == "public_keys" && self.keys.is_some()
     }
 
-    pub(crate) fn names_column(&self, field: &str) -> bool {
+    pub fn names_column(&self, field: &str) -> bool {
         self.fields.get(field).is_some_and(|rule| rule.column.is_some())
     }
 

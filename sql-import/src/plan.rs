@@ -19,9 +19,10 @@ use crate::catalog::Kind;
 use crate::summary::Summary;
 
 /// The first line of every plan file. It holds the format version.
-const MAGIC_LINE: &str = "{\"flotilla_plan\":4}\n";
-/// The first lines of plans from before the entries had kinds, merges and suspensions. Such plans are still valid.
-const OLDER_LINES: [&str; 3] = ["{\"flotilla_plan\":1}\n", "{\"flotilla_plan\":2}\n", "{\"flotilla_plan\":3}\n"];
+const MAGIC_LINE: &str = "{\"flotilla_plan\":5}\n";
+/// The first lines of plans from before kinds, merges, suspensions and owners. Such plans are still valid.
+const OLDER_LINES: [&str; 4] =
+    ["{\"flotilla_plan\":1}\n", "{\"flotilla_plan\":2}\n", "{\"flotilla_plan\":3}\n", "{\"flotilla_plan\":4}\n"];
 /// The prefix that identifies a line of the plan file as an [`Entry`].
 const ENTRY_PREFIX: &str = "{\"row\":";
 
@@ -37,6 +38,17 @@ pub struct PlanHeader {
     /// The column of each field, if the cluster has recorded others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_columns: Option<crate::columns::Columns>,
+    /// Present if the source is to own its users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ownership: Option<Ownership>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Ownership {
+    /// The log index at which the plan began. It lacks the edits that were made later.
+    pub planned_at: u64,
+    /// Whether the operator has agreed to the loss of the edits.
+    pub drop_edits: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]

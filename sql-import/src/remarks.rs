@@ -6,25 +6,18 @@ use flotilla_sftpgo::quoted;
 use crate::fields::normalize;
 use crate::intake::Layout;
 use crate::row::{NOBODY, Outcome, Password, Row};
+use crate::user_list::UserList;
 
-/// The number of users that one remark names.
-const MAX_NAMES: usize = 10;
 /// The columns of Pure-FTPd's usual tables. Their query admits only `*` or a match.
 const PURE_FTPD_COLUMNS: [&str; 2] = ["ipaccess", "ipaddress"];
 
 #[derive(Default)]
 pub(crate) struct Remarks {
-    without_addresses: Users,
+    without_addresses: UserList,
     /// Whether the column of allowed addresses writes `*` for everybody. An empty cell may then mean nobody.
     has_star: bool,
     has_des: bool,
-    with_capitals: Users,
-}
-
-#[derive(Default)]
-struct Users {
-    count: usize,
-    first: Vec<String>,
+    with_capitals: UserList,
 }
 
 impl Remarks {
@@ -49,7 +42,7 @@ impl Remarks {
     pub fn add_to(self, layout: &mut Layout) {
         let column = layout.mapping.fields.get("allowed_ip").and_then(|rule| rule.column.as_ref());
         if let Some(column) = column
-            && self.without_addresses.count > 0
+            && !self.without_addresses.is_empty()
             && (self.has_star || PURE_FTPD_COLUMNS.contains(&normalize(column).as_str()))
         {
             let field = format!("--field allowed_ip={}", quoted(column));
@@ -69,31 +62,12 @@ impl Remarks {
             );
         }
 
-        if self.with_capitals.count > 0 {
+        if !self.with_capitals.is_empty() {
             layout.notes.push(format!(
                 "a name with capitals logs in only in that spelling, even if the old server ignored case, as MySQL \
                  does: {}. A name in lowercase logs in with any spelling",
                 self.with_capitals
             ));
         }
-    }
-}
-
-impl Users {
-    fn add(&mut self, username: &str) {
-        self.count += 1;
-        if self.first.len() < MAX_NAMES {
-            self.first.push(username.to_owned());
-        }
-    }
-}
-
-impl std::fmt::Display for Users {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.first.join(", "))?;
-        if self.count > self.first.len() {
-            write!(f, " and {} more", self.count - self.first.len())?;
-        }
-        Ok(())
     }
 }

@@ -171,6 +171,13 @@ impl BoundField {
         let own = self.at.map(|at| cells[at]).filter(|cell| !cell.trim_ascii().is_empty());
         own.unwrap_or_else(|| self.rule.value.as_deref().unwrap_or_default().as_bytes())
     }
+
+    /// Returns whether the mapping requires a value that the row lacks.
+    fn is_missing(&self, mapping: &Mapping, cells: &[&[u8]]) -> bool {
+        // An empty list, such as `[]` or `,`, restricts as little as an empty cell.
+        let is_filler = |byte: &u8| byte.is_ascii_whitespace() || b",;[]{}\"'".contains(byte);
+        mapping.required.iter().any(|name| name == self.field.name) && self.cell(cells).iter().all(is_filler)
+    }
 }
 
 #[derive(Default)]
@@ -211,7 +218,14 @@ impl Mapper {
     fn outcome(&self, mapping: &Mapping, cells: &[&[u8]]) -> Result<Outcome> {
         let mut draft = UserBuilder::new(mapping);
         for bound in &self.fields {
-            draft.take(bound, bound.cell(cells)).context(bound.field.name)?;
+            let name = bound.field.name;
+            ensure!(
+                !bound.is_missing(mapping, cells),
+                "{name}: it is empty, and required: fill it, or say what empty means with \
+                 `--field {name}=COLUMN --set {name}=VALUE`"
+            );
+
+            draft.take(bound, bound.cell(cells)).context(name)?;
             if draft.is_deleted {
                 return Ok(Outcome::Skipped(DELETED.into()));
             }

@@ -61,6 +61,12 @@ pub struct Summary {
     #[serde(default)]
     pub unused_values: Vec<ColumnValues>,
     pub notes: Vec<String>,
+    /// Those of the notes that an import with `--every` prints too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// The users who lose edits because the source becomes their owner, and those of them whose edits restrict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped_edits: Option<EditCounts>,
     /// Why the plan leaves new users out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<String>,
@@ -76,6 +82,12 @@ pub struct Summary {
     /// path.
     #[serde(skip)]
     depth: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct EditCounts {
+    pub users: u64,
+    pub restricted: u64,
 }
 
 /// The directory that checks the source's users. It creates no user while rows wait.
@@ -151,6 +163,11 @@ impl Summary {
 
     pub fn count_records(&self, verdicts: &[Verdict]) -> u64 {
         self.records.values().flat_map(|counts| verdicts.iter().filter_map(|verdict| counts.get(verdict))).sum()
+    }
+
+    pub fn warn(&mut self, warning: String) {
+        self.notes.push(warning.clone());
+        self.warnings.push(warning);
     }
 
     pub fn note_directory(&mut self, name: &str, has_waiting_rows: bool) {

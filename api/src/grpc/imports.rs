@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::RunStep;
-use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS, REMOVES_LIST_ENTRIES, SEPARATE_SOURCES};
+use flotilla_model::level::{
+    ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS, REMOVES_LIST_ENTRIES, SEPARATE_SOURCES, SINGLE_OWNERS,
+};
 use flotilla_model::{Name, Origin, Phase, Source, State, User, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
@@ -17,7 +19,7 @@ use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::activity::logins::numbers;
 use crate::sources::imports::input::{bounded, plan_base, source};
-use crate::sources::imports::{Importer, PlanBase, StepsOutcome, listing, stale};
+use crate::sources::imports::{Importer, PlanBase, StepsOutcome, listing, ownership, stale};
 
 /// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";
@@ -25,6 +27,8 @@ const LIST: &str = "imported";
 const RECORD_LIST: &str = "imported_records";
 /// The number of imported users that `ListImported` examines per page, before it filters them.
 const PAGE: usize = 5_000;
+/// The same for `HandOverGroups`, which may write a log entry for each.
+const HANDOVER_PAGE: usize = 500;
 
 #[flotilla_macros::async_impl]
 impl Imports for GrpcAdapter {
@@ -50,6 +54,7 @@ impl Imports for GrpcAdapter {
         let merges = state.feature_level() >= MERGES_IMPORTS;
         let revokes_rights = state.feature_level() >= IMPORT_REVOCATIONS;
         let source_columns = state.source_columns(&source).map(|row| row.columns.clone()).unwrap_or_default();
+        let owns_users = state.owns_users(&source);
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
         let (takes_records, log_index) = (state.feature_level() >= ACCOUNTS, state.applied_index());
@@ -66,6 +71,8 @@ impl Imports for GrpcAdapter {
                 source_columns,
                 removes_entries: state.feature_level() >= REMOVES_LIST_ENTRIES,
                 holds_directories: state.feature_level() >= SEPARATE_SOURCES,
+                allows_owners: state.feature_level() >= SINGLE_OWNERS,
+                owns_users,
             },
         ))
     }
@@ -82,15 +89,27 @@ impl Imports for GrpcAdapter {
         &self,
         request: Request<v1::ListImportedRequest>,
     ) -> Result<Response<v1::ListImportedResponse>, Status> {
-        let state = self.importer().import_state(&caller(&request)?)?;
+        let mut state = self.importer().import_state(&caller(&request)?)?;
         let source = source(&request.get_ref().source)?;
+        if request.get_ref().owns_users {
+            Arc::make_mut(&mut state).assume_owning(&source, WallTime(wall_ms()));
+        }
+
         if request.get_ref().records {
             return Ok(answer(state.applied_index(), page_of_records(&state, &source, &request.get_ref().page_token)?));
         }
         let after = page_after(LIST, &request.get_ref().page_token, name::username)?;
         let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(PAGE).map(AsRef::as_ref).collect();
-        let imported =
-            page.iter().filter(|origin| origin.source == source).filter_map(|origin| state.user(&origin.username));
+        let next_page_token =
+            page.get(PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
+        let imported = users_of(&state, &source, &page);
+        if request.get_ref().edits {
+            let looked_up = ownership::looked_up(&state, &source).take(if after.is_none() { PAGE } else { 0 });
+            let edits = imported.chain(looked_up).filter_map(|user| ownership::edits_of(&state, user, None)).collect();
+            let page = v1::ListImportedResponse { edits, next_page_token, ..Default::default() };
+            return Ok(answer(state.applied_index(), page));
+        }
+
         let is_due = |user: &&Arc<User>| {
             user.revision <= request.get_ref().added_by_index && state.origin(&user.username).is_none()
         };
@@ -102,10 +121,27 @@ impl Imports for GrpcAdapter {
                 edited_by_hand: state.origin(&user.username).is_some_and(|origin| origin.revision != user.revision),
             }
         });
-        let next_page_token =
-            page.get(PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
-        let page = v1::ListImportedResponse { users: users.collect(), next_page_token, records: Vec::new() };
+        let page = v1::ListImportedResponse { users: users.collect(), next_page_token, ..Default::default() };
         Ok(answer(state.applied_index(), page))
+    }
+
+    async fn hand_over_groups(
+        &self,
+        request: Request<v1::HandOverGroupsRequest>,
+    ) -> Result<Response<v1::HandOverGroupsResponse>, Status> {
+        let caller = caller(&request)?;
+        let state = self.importer().import_state(&caller)?;
+        let request = request.into_inner();
+        let source = source(&request.source)?;
+
+        let after = page_after(LIST, &request.page_token, name::username)?;
+        let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(HANDOVER_PAGE).map(AsRef::as_ref).collect();
+        let next_page_token =
+            page.get(HANDOVER_PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
+
+        let users = users_of(&state, &source, &page).map(AsRef::as_ref).collect();
+        let memberships = self.importer().hand_over_groups(&caller, &state, &source, users, request.apply).await?;
+        Ok(answer(self.service.applied_index(), v1::HandOverGroupsResponse { memberships, next_page_token }))
     }
 
     async fn find_folders(
@@ -140,7 +176,7 @@ impl Imports for GrpcAdapter {
         let steps = self.importer().steps(&source, step, bounded("rows", request.rows)?).await?;
         let advanced = match step {
             Step::Check => StepsOutcome {
-                misfits: steps.iter().filter_map(|step| stale(&state, step)).collect(),
+                misfits: steps.iter().filter_map(|step| stale(&state, &source, step)).collect(),
                 ..StepsOutcome::default()
             },
             Step::Records => {
@@ -166,6 +202,11 @@ impl Imports for GrpcAdapter {
                 self.importer().note_deleted_rows(&caller, &source, request.directory, names).await?;
                 StepsOutcome::default()
             }
+            Step::OwnUsers => self.importer().own_users(&caller, &source, request.planned_at).await?,
+            Step::ReleaseUsers => {
+                self.importer().set_owner(&caller, &source, false).await?;
+                StepsOutcome::default()
+            }
             Step::NoteColumns => {
                 let steps = vec![RunStep::NoteColumns(request.source_columns)];
                 self.importer().advance_run(&caller, &source, request.run, steps).await?
@@ -189,13 +230,19 @@ impl GrpcAdapter {
     }
 }
 
+/// Returns the users that `source` has imported. An admin may have added a later user under the name of a removed one.
+fn users_of<'a>(state: &'a State, source: &Name, origins: &[&Origin]) -> impl Iterator<Item = &'a Arc<User>> {
+    let own = origins.iter().filter(move |origin| state.follows_source(source, &origin.username));
+    own.filter_map(|origin| state.user(&origin.username))
+}
+
 fn page_of_records(state: &State, source: &Name, token: &str) -> Result<v1::ListImportedResponse, ApiError> {
     let after = page_after(RECORD_LIST, token, listing::parse_key)?;
     let page = Vec::from_iter(state.record_origins_after(after).take(PAGE));
 
     let records = page.iter().filter_map(|origin| listing::record(state, source, &origin.key)).collect();
     let next = page.get(PAGE - 1).map(|last| page_token(state, RECORD_LIST, listing::key_text(&last.key)));
-    Ok(v1::ListImportedResponse { users: Vec::new(), next_page_token: next.unwrap_or_default(), records })
+    Ok(v1::ListImportedResponse { next_page_token: next.unwrap_or_default(), records, ..Default::default() })
 }
 
 fn source_message(state: &State, source: &Source) -> v1::ImportSource {
@@ -213,6 +260,7 @@ fn source_message(state: &State, source: &Source) -> v1::ImportSource {
         failing_since: failure.map_or(0, |failure| failure.since),
         suspended: state.suspended_users().filter(|row| row.source == source.name).count() as u64,
         has_stopped: state.import_has_stopped(&source.name, WallTime(wall_ms())),
+        owns_users: state.owns_users(&source.name),
         name: source.name.to_string(),
         users: state.imported_count(&source.name).into(),
         records: state.imported_record_count(&source.name) as u64,

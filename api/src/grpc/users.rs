@@ -191,6 +191,16 @@ impl Users for GrpcAdapter {
         let changed = self.service.delete_user(&caller, id, username, expected_revision).await?;
         Ok(answer(changed.index, v1::DeleteUserResponse { result: Some(result(&changed)) }))
     }
+
+    async fn take_over_user(
+        &self,
+        request: Request<v1::TakeOverUserRequest>,
+    ) -> Result<Response<v1::TakeOverUserResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::TakeOverUserRequest { username, request_id: id } = request.into_inner();
+        let changed = self.service.take_over_user(&caller, request_id(&id)?, &username).await?;
+        Ok(answer(changed.index, v1::TakeOverUserResponse { result: Some(result(&changed)) }))
+    }
 }
 
 impl GrpcAdapter {
@@ -235,6 +245,8 @@ impl GrpcAdapter {
             effective: user.own.is_some().then(|| Box::new(with(user.effective()))),
             inherited: inherited.collect(),
             lockout: user.lockout().unwrap_or_default().to_owned(),
+            owner: state.owner_of(user).map(ToString::to_string).unwrap_or_default(),
+            disabled_by: state.disabled_by(user),
             ..with(user.spec())
         }
     }

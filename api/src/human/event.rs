@@ -49,6 +49,8 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("import_shown", "The import from {object} made its new users visible: {created}"),
     ("import_finished", "The import from {object} finished: {created} added, {changed} changed"),
     ("import_undone", "The import from {object} was undone: {undone} reverted, {left} left"),
+    ("import_owns_users", "{actor} made the import from {object} the owner of its users"),
+    ("import_released_users", "The import from {object} no longer owns its users"),
     ("dump_loaded", "{actor} loaded a dump with {records}"),
     ("move_begun", "{actor} began to move {user} from {from} to {to}"),
     ("move_paused", "{actor} paused the move of {user}"),

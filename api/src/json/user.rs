@@ -37,6 +37,7 @@ pub(crate) struct UserBody {
     /// When the user expires, in milliseconds since 1970. 0 means never.
     expiration_date: u64,
     /// A plain password, or a hash in a supported format. If it is omitted or empty, a PUT keeps the stored password.
+    /// With `admin.revoke_as_sftpgo`, an empty one removes it.
     pub password: Option<String>,
     /// How to interpret `password`. `auto` stores a supported hash, refuses other hashes, and treats anything else as a
     /// plain password. `clear` always treats it as a plain password. `hash` requires a hash.
@@ -71,8 +72,10 @@ pub(crate) struct UserBody {
     description: String,
     /// Free text.
     additional_info: String,
-    /// The groups that the user belongs to, at most 8. Only one can be the primary group.
-    groups: Vec<MembershipBody>,
+    /// The groups that the user belongs to, at most 8. Only one can be the primary group. A PUT that omits the field
+    /// keeps only the groups with which LDAP restricts the user.
+    #[schemars(with = "Vec<MembershipBody>")]
+    groups: Option<Vec<MembershipBody>>,
     /// The user's role. Admins with a role see and change only that role's users.
     role: String,
     filters: FiltersBody,
@@ -83,7 +86,8 @@ pub(crate) struct UserBody {
 impl UserBody {
     /// Returns the omitted fields that a replacement keeps, apart from the password.
     pub(crate) fn omitted(&self) -> OmittedFields {
-        OmittedFields { status: self.status.is_none(), ..self.filters.omitted(self.transfer(), &self.virtual_folders) }
+        let of_rules = self.filters.omitted(self.transfer(), &self.virtual_folders);
+        OmittedFields { status: self.status.is_none(), groups: self.groups.is_none(), ..of_rules }
     }
 
     /// Returns whether the body has `"password": ""`, which removes the password in SFTPGo.
@@ -180,7 +184,7 @@ impl TryFrom<UserBody> for UserInput {
             filters,
             rules,
             claims_totp,
-            groups: body.groups.into_iter().map(|one| (one.name, one.r#type)).collect(),
+            groups: body.groups.into_iter().flatten().map(|one| (one.name, one.r#type)).collect(),
             role: body.role,
             email: body.email,
             description: body.description,

@@ -45,7 +45,7 @@ pub(super) async fn preview(
     if query.create {
         return shown(service.preview_creation(&caller, username, spec).await?);
     }
-    if has_empty_password {
+    if has_empty_password && omitted.password {
         kept_credentials::warn_of_password(&service.local_state(), &caller, &username);
     }
 

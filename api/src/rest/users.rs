@@ -145,8 +145,9 @@ pub(super) async fn replacement(
     drop_absent_secrets(&mut body.filesystem, service.filesystem_shown(&service.local_state(), &username));
 
     let omitted = body.omitted();
+    let removes_password = body.has_empty_password() && service.revokes_as_sftpgo();
     let spec = service.spec(&username, body.try_into()?).await?;
-    let omitted = OmittedFields { password: spec.record.password_hash.is_none(), ..omitted };
+    let omitted = OmittedFields { password: spec.record.password_hash.is_none() && !removes_password, ..omitted };
     Ok((username, spec, omitted))
 }
 
@@ -160,6 +161,15 @@ pub(super) async fn delete(
     let changed =
         service.delete_user(&caller, change_headers.request_id, username, change_headers.expected_revision).await?;
     Ok(done(&changed, "User deleted"))
+}
+
+pub(super) async fn take_over(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    Path(username): Path<String>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    Ok(done(&service.take_over_user(&caller, id_header.request_id, &username).await?, "User taken over"))
 }
 
 impl FromJsonBody for PasswordReset {

@@ -25,6 +25,7 @@ mod retention_changes;
 mod roles;
 pub(crate) mod rule_input;
 pub mod setups;
+mod takeovers;
 mod tenants;
 pub(crate) mod unsupported;
 mod unused_passwords;

@@ -2,8 +2,10 @@
 
 mod answer;
 mod bounds;
+mod checked_only;
 mod credentials;
 mod identity;
+mod leftovers;
 mod look_up;
 mod round;
 mod user_json;
@@ -21,6 +23,7 @@ pub use self::round::AnswerOutcome;
 pub(super) use self::user_json::denials_for_limits;
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
+use crate::service::request::request_context;
 use crate::service::{AppliedChange, Caller, Service};
 
 const MAX_EDITED_USERS: usize = 100;
@@ -43,7 +46,7 @@ impl<'a> DirectoryLogins<'a> {
         tokio::task::spawn_blocking(walk).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
     }
 
-    /// Lets the user's directory replace the fields that admins have edited, at the next login.
+    /// Clears the edits that grant. The user's directory can replace the others at the next login.
     pub async fn reset_directory_user(
         &self,
         caller: &Caller,
@@ -51,8 +54,29 @@ impl<'a> DirectoryLogins<'a> {
         username: &str,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::ResetDirectoryUser)?;
-        let reset = DirectoryCommand::Reset(flotilla_auth::name::username(username)?);
-        self.service.change(caller, id, Command::Directory(reset)).await
+        let username = flotilla_auth::name::username(username)?;
+        let before = self.service.state(false).await?;
+
+        // Such a directory would take all of the user's groups and keys for its leftovers, and refuse the user.
+        if let Some(user) = before.user(&username)
+            && self.service.directories_for(Some(user)).iter().any(|directory| !directory.creates_users())
+        {
+            return Err(ApiError::field(
+                "username",
+                "its directory only checks credentials, so it has nothing to reset",
+            ));
+        }
+
+        let restricted = before.user(&username).map(|user| before.values_after_reset(user).restricted);
+
+        let changed = self.service.change(caller, id, Command::Directory(DirectoryCommand::Reset(username))).await?;
+        if let Some(fields) = restricted.filter(|fields| !fields.is_empty()) {
+            let fields = fields.join(", ");
+            request_context::warn(format!(
+                "{fields}: edits that restrict stay, unless the directory sets these fields"
+            ));
+        }
+        Ok(changed)
     }
 
     /// Returns the column of each field, if an import has the directory's name.

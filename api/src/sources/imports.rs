@@ -3,8 +3,11 @@
 
 mod fields;
 mod folders;
+mod handover;
 pub(crate) mod input;
 pub(crate) mod listing;
+mod logins;
+pub(crate) mod ownership;
 mod plan;
 mod records;
 mod refused;
@@ -24,6 +27,7 @@ use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
 pub use self::fields::check_fields;
 use self::plan::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
+pub use self::revocations::ANY_DIRECTORY;
 pub(crate) use self::run::{StepsOutcome, stale};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};

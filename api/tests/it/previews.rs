@@ -78,6 +78,7 @@ async fn a_setting_without_effect_is_named_before_and_after_it_is_stored() {
         (json!({"filters": patterns(".exe")}), "write *.exe"),
         (json!({"filters": {"denied_ip": ["203.0.113.77/2"]}}), "means 192.0.0.0/2"),
         (json!({"filters": {"allowed_ip": ["10.0.0.1"], "denied_ip": ["10.0.0.0/8"]}}), "also denied"),
+        (json!({"expiration_date": 1_830_297_600}), "give milliseconds, not seconds"),
     ];
     for (number, (mut user, expected)) in cases.into_iter().enumerate() {
         let name = format!("user{number}");
@@ -91,6 +92,22 @@ async fn a_setting_without_effect_is_named_before_and_after_it_is_stored() {
     }
     let plain = server.send(Method::POST, "/users/ann/preview?create=true", &member("ann", "edi", 1)).await.json();
     assert_eq!(plain["warnings"], Value::Null);
+}
+
+#[tokio::test]
+async fn grpc_warns_of_an_expiry_in_seconds() {
+    let server = Server::start().await;
+    server.add("acme").await;
+
+    for (expiration_date, is_warned) in [(1_830_297_600, true), (1_830_297_600_000, false)] {
+        let request = v1::UpdateUserRequest {
+            user: Some(v1::User { username: "acme".into(), expiration_date, ..Default::default() }),
+            update_mask: Some(flotilla_proto::FieldMask { paths: vec!["expiration_date".into()] }),
+            ..Default::default()
+        };
+        let answer = format!("{:?}", server.users().update_user(request).await.unwrap());
+        assert_eq!(answer.contains("give milliseconds"), is_warned, "{answer}");
+    }
 }
 
 #[tokio::test]

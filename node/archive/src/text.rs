@@ -161,6 +161,8 @@ impl EventText {
             Import { source, moment, counts } => {
                 let (kind, counts): (_, &[_]) = match moment {
                     RunTransition::Begun => ("import_begun", &[]),
+                    RunTransition::OwnsUsers => ("import_owns_users", &[]),
+                    RunTransition::ReleasedUsers => ("import_released_users", &[]),
                     RunTransition::Shown => ("import_shown", &[("created", counts.created)]),
                     RunTransition::Finished => {
                         ("import_finished", &[("created", counts.created), ("changed", counts.changed)])

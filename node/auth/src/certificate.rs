@@ -10,6 +10,8 @@ use crate::{Cidr, PublicKey};
 
 /// A user certificate. The front end has verified its type, its signature and the client's signature.
 pub struct Certificate {
+    /// The type and the encoded certificate, as in a `-cert.pub` file without its comment.
+    pub line: String,
     pub key: PublicKey,
     pub authority: PublicKey,
     pub is_signed_with_sha1: bool,

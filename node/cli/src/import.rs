@@ -3,12 +3,14 @@
 mod apply;
 mod deleted;
 mod directory;
+mod directory_notes;
 mod doubts;
 mod follow;
 mod link;
 mod lookup;
 mod missing;
 mod options;
+mod ownership;
 mod plan;
 mod records;
 mod report;
@@ -18,6 +20,7 @@ mod secrets;
 mod spot_checks;
 mod suspensions;
 mod undo;
+mod unfollow;
 mod verdicts;
 
 use std::path::{Path, PathBuf};
@@ -85,6 +88,9 @@ pub enum ImportCommand {
         /// Applies the plan without its refused rows.
         #[arg(long)]
         skip_refused: bool,
+        /// Agrees that a plan with --owns-users drops the edits that it lists.
+        #[arg(long)]
+        drop_edits: bool,
     },
     /// Undoes a source's last run, even an unfinished one. Keeps all files, and users that were edited manually since.
     Undo {
@@ -94,11 +100,8 @@ pub enum ImportCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Ends the alerts about a source whose import with --every was stopped on purpose. Its users stay.
-    Unfollow {
-        /// The source's name, as shown by `import list`.
-        source: String,
-    },
+    /// Retires a source whose import was stopped on purpose. Its users stay, and admins can edit them.
+    Unfollow(unfollow::UnfollowArgs),
     /// Lists the sources and the state of their last runs.
     List,
 }
@@ -109,8 +112,9 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
         ImportCommand::Show { plan, verdict } => {
             return Ok(report::all_rows(&Plan::open(&plan)?, &verdict, globals.output)?);
         }
-        ImportCommand::Apply { plan, skip_refused } => {
+        ImportCommand::Apply { plan, skip_refused, drop_edits } => {
             let (plan, mut link) = (Plan::open(&plan)?, RetryingClient::connect(globals).await?);
+            ownership::check_consent(&plan, drop_edits)?;
             let done = apply::check_held(&plan, apply::run(&plan, &mut link, skip_refused).await?)?;
             link.report_round(&plan.head.source, None).await;
             return Ok(done);
@@ -118,8 +122,8 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
         ImportCommand::Undo { source, all } => {
             return undo::run(&mut RetryingClient::connect(globals).await?, &source, all).await;
         }
-        ImportCommand::Unfollow { source } => {
-            return follow::end(&mut RetryingClient::connect(globals).await?, &source).await;
+        ImportCommand::Unfollow(args) => {
+            return unfollow::run(&mut RetryingClient::connect(globals).await?, args).await;
         }
         ImportCommand::List => return Ok(report::sources(&RetryingClient::connect(globals).await?.sources().await?)),
         ImportCommand::Sql(sql) => return from_sql(sql, globals).await,
@@ -171,7 +175,8 @@ async fn from_source(
     let plan = job.plan(&mut link, Scope::Everything).await?;
     show(&plan)?;
     apply::check_refused(&plan, false)?;
-    let next = format!("nothing is changed yet; next: flotilla import apply {}", job.path.display());
+    let consent = if ownership::check_consent(&plan, false).is_ok() { "" } else { " --drop-edits" };
+    let next = format!("nothing is changed yet; next: flotilla import apply {}{consent}", job.path.display());
     apply::check_held(&plan, Output::done(next))
 }
 

@@ -96,6 +96,8 @@ pub enum UserCommand {
         #[arg(long)]
         expected_revision: Option<u64>,
     },
+    /// Takes a user from the import that owns it, so that admins can edit it. Its row then revokes nothing.
+    TakeOver { username: String },
     /// Deletes a user and ends their sessions. Their files stay.
     #[command(alias = "delete")]
     Remove {
@@ -233,6 +235,11 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
             }
             confirm_dropped_store(client, &change).await?;
             update(client, change, &format!("user {username} is updated")).await
+        }
+        UserCommand::TakeOver { username } => {
+            let done = format!("user {username} is taken over");
+            let request = v1::TakeOverUserRequest { username, request_id: client.request_id.clone() };
+            Ok(Output::changed(&done, client.changed(client.users().take_over_user(request).await)?.result))
         }
         UserCommand::Remove { username, expected_revision, dry_run } => {
             let request = v1::DeleteUserRequest { username, expected_revision, request_id: client.request_id.clone() };

@@ -33,6 +33,12 @@ pub struct DirectorySection {
     /// The only kind of credential that an `external-auth` hook is asked about. The other kind is checked against the
     /// stored user.
     pub scope: Option<Scope>,
+    /// Also asks an `external-auth` hook about a valid certificate. The hook gets it as the public key, as in SFTPGo.
+    #[serde(default)]
+    pub checks_certificates: bool,
+    /// Lets an `ldap` directory only check the users that name it. It creates none, and gives no group, key or home.
+    #[serde(default)]
+    pub credentials_only: bool,
     /// Counts a hook's exit code or HTTP error as a wrong credential, for hooks that have no other way to say no.
     #[serde(default)]
     pub failure_is_refusal: bool,
@@ -162,7 +168,8 @@ pub(super) fn check(config: &Config, found: &mut ProblemCollector<'_>) {
     let mut names = BTreeSet::new();
     for (number, section) in config.directory.iter().enumerate() {
         let home = Path::new(&section.home_below);
-        let has_homes = section.kind == DirectoryKind::Ldap || !section.home_below.is_empty();
+        let needs_homes = section.kind == DirectoryKind::Ldap || !section.home_below.is_empty();
+        let has_homes = needs_homes && !section.credentials_only;
         let is_stored = home.is_absolute() && config.storage.iter().any(|storage| home.starts_with(&storage.path));
         let mut all = vec![
             ("name", names.insert(&section.name), "give each directory its own name"),
@@ -172,6 +179,14 @@ pub(super) fn check(config: &Config, found: &mut ProblemCollector<'_>) {
         all.extend(section.ldap.iter().flat_map(LdapSection::requirements));
         for (key, _, remedy) in all.into_iter().filter(|(_, holds, _)| !holds) {
             found.note(&format!("directory[{number}].{key}"), "is missing or does not fit", remedy);
+        }
+
+        if section.credentials_only {
+            for (key, _, remedy) in
+                section.requirements_of_credentials_only().into_iter().filter(|(_, holds, _)| !holds)
+            {
+                found.note(&format!("directory[{number}].{key}"), "would have no effect", remedy);
+            }
         }
     }
 }
@@ -192,6 +207,7 @@ impl DirectorySection {
         let has_gateway = url_with(&self.gateway, ["http", "https"]).is_some();
         let requires_group = self.ldap.as_ref().is_some_and(|ldap| ldap.require_group);
         let uses_member_of = self.groups.iter().any(|group| group.member_of.is_some());
+        let checks_keys = kind == ExternalAuth && self.scope != Some(Scope::Password);
         let is_interval = self.recheck_seconds.is_none_or(|seconds| (1..=86_400).contains(&seconds));
         let is_source = self.after_import.as_deref().is_none_or(|name| flotilla_auth::name::record_name(name).is_ok());
         vec![
@@ -200,14 +216,41 @@ impl DirectorySection {
             ("ldap", self.ldap.is_some() == (kind == Ldap), "give it for the kind ldap, and for no other"),
             ("gateway", has_gateway == (kind == Tahoe), "give a URL for the kind tahoe, and for no other"),
             ("scope", self.scope.is_none() || kind == ExternalAuth, "only external-auth takes it"),
+            ("checks_certificates", !self.checks_certificates || checks_keys, "only external-auth for keys takes it"),
             ("new_users_only", !self.new_users_only || kind == PreLogin, "only pre-login takes it"),
             ("groups", self.groups.is_empty() || !is_hook, "a hook names the groups itself: see allowed_groups"),
             ("groups", !uses_member_of || kind == Ldap, "only ldap takes member_of"),
-            ("ldap.require_group", uses_member_of || !requires_group, "give groups with member_of"),
+            (
+                "ldap.require_group",
+                uses_member_of || !requires_group || self.credentials_only,
+                "give groups with member_of",
+            ),
             ("after_import", is_source, "give the name of an import's source"),
             ("timeout_seconds", (1..=max_timeout_seconds()).contains(&self.timeout_seconds), "give 1 to 5"),
             ("recheck_seconds", is_interval, "give 1 to 86400"),
             ("recheck_seconds", self.recheck_seconds.is_none() || !self.new_users_only, "new_users_only takes none"),
+        ]
+    }
+
+    /// Refuses each setting that the directory would ignore. An operator may count on it to keep somebody out.
+    fn requirements_of_credentials_only(&self) -> Vec<Requirement> {
+        // No other kind can say without a credential whether a person is active, so the row's keys could not work.
+        let Some(ldap) = self.ldap.as_ref().filter(|_| self.kind == DirectoryKind::Ldap) else {
+            return vec![("credentials_only", false, "only ldap takes it")];
+        };
+
+        const NO_USERS: &str = "remove it: with credentials_only, the directory creates no user";
+        const NO_RIGHTS: &str = "remove it: with credentials_only, the directory gives no group, key or other right";
+        vec![
+            ("home_below", self.home_below.is_empty(), NO_USERS),
+            ("after_import", self.after_import.is_none(), NO_USERS),
+            ("groups", self.groups.is_empty(), NO_RIGHTS),
+            ("allowed_groups", self.allowed_groups.is_empty(), NO_RIGHTS),
+            ("allowed_folders", self.allowed_folders.is_empty(), NO_RIGHTS),
+            ("allowed_roles", self.allowed_roles.is_empty(), NO_RIGHTS),
+            ("allowed_stores", self.allowed_stores.is_empty(), NO_RIGHTS),
+            ("ldap.key_attribute", ldap.key_attribute.is_none(), NO_RIGHTS),
+            ("ldap.require_group", !ldap.require_group, "with credentials_only, let ldap.filter demand the group"),
         ]
     }
 }

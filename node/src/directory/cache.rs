@@ -9,7 +9,7 @@ use flotilla_model::User;
 use flotilla_session::credentials::directory::Question;
 use parking_lot::Mutex;
 
-use super::source::{password, public_key};
+use super::source::{certificate, password, public_key};
 
 const MAX_ENTRIES: usize = 10_000;
 
@@ -42,7 +42,7 @@ impl AcceptedLogins {
     /// Covers all that the directory was told, so another address or an edit of the user asks it again.
     fn digest(&self, question: &Question<'_>, user: &User) -> Vec<u8> {
         let client = (question.username, question.address, question.protocol);
-        let credential = (password(question), public_key(question).map(|key| key.blob()));
+        let credential = (password(question), public_key(question).map(|key| key.blob()), certificate(question));
         let text = format!("{:?}", (&user.username, user.revision, client, credential));
         hmac::sign(&self.key, text.as_bytes()).as_ref().to_vec()
     }

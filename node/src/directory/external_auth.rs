@@ -9,12 +9,13 @@ use flotilla_session::credentials::directory::Question;
 use serde_json::{Map, Value, json};
 
 use super::hook::{Hook, Output, parse};
-use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, of_hook, password, public_key};
+use super::source::{REFUSED, Reply, Source, UNKNOWN, certificate, is_password, of_hook, password, public_key};
 use crate::config::directory::Scope;
 
 pub struct ExternalAuth {
     pub hook: Hook,
     pub scope: Option<Scope>,
+    pub checks_certificates: bool,
 }
 
 #[async_trait]
@@ -28,7 +29,11 @@ impl Source for ExternalAuth {
         let awaits_signature = matches!(question.credential, Credential::PublicKeyOffer(_))
             && question.is_verified
             && question.user.is_some_and(|user| user.rules.allow_certificates);
-        (is_password(question) && self.scope != Some(Scope::PublicKey))
+
+        // A hook's consent must not stand in for the authority's signature, so it gets only valid certificates.
+        let has_certificate = certificate(question).is_some() && question.is_verified;
+        (has_certificate && self.checks_certificates)
+            || (is_password(question) && self.scope != Some(Scope::PublicKey))
             || (public_key(question).is_some() && !awaits_signature && self.scope != Some(Scope::Password))
     }
 
@@ -75,6 +80,7 @@ impl ExternalAuth {
         // SFTPGo sends a line of `authorized_keys` with its newline.
         let key =
             public_key(question).map(|key| format!("{} {}\n", key.kind().name(), BASE64_STANDARD.encode(key.blob())));
+        let key = key.or_else(|| certificate(question).map(|line| format!("{line}\n")));
         let address = question.address.to_string();
         let facts = [
             ("username", question.username),

@@ -1,12 +1,14 @@
 //! An LDAP server. Each login searches for the user's entry, and binds as that entry to check a password.
 
 mod dn;
+mod expiry;
 mod filter;
 mod groups;
 mod replicas;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
@@ -111,6 +113,11 @@ impl LdapServer {
                 UNKNOWN
             });
         };
+
+        // OpenLDAP accepts the bind of an expired entry, and a login by key has no bind at all.
+        if expiry::has_passed(|attribute| values(&entry, attribute), SystemTime::now())? {
+            return Ok(Reply::No("knows the user, but its entry has expired"));
+        }
         if is_password(question) {
             let bound = ldap.simple_bind(&entry.dn, password(question)).await?;
             if REFUSALS.contains(&bound.rc) {
@@ -148,7 +155,10 @@ impl LdapServer {
         answer.warnings.extend(memberships.undecided.iter().map(|(name, why)| format!("{why}, so {name} is left out")));
         answer.warnings.extend(has_no_group.then(|| "no group matches, so none limits the user".to_owned()));
         answer.warnings.extend(id.is_none().then(|| "the entry shows no id, so a rename makes a new user".to_owned()));
+
+        let aliases = filter::name_attributes(&self.section.filter).flat_map(|attribute| values(entry, attribute));
         answer.entry = Some(Entry {
+            aliases: aliases.filter_map(|name| flotilla_auth::name::username(name).ok()).collect(),
             dn: entry.dn.clone(),
             id: id.unwrap_or_default(),
             names: names.iter().filter_map(|name| flotilla_auth::name::username(name).ok()).collect(),
@@ -207,6 +217,7 @@ impl LdapServer {
         let LdapSection { base_dn, username_attribute, key_attribute, .. } = &self.section;
         let mut wanted = vec![username_attribute.clone(), MEMBER_OF.to_owned(), CREATED.to_owned()];
         wanted.extend(self.id_attributes().into_iter().map(String::from).chain(key_attribute.clone()));
+        wanted.extend(filter::name_attributes(&self.section.filter).chain(expiry::ATTRIBUTES).map(String::from));
         ldap.with_search_options(SearchOptions::new().sizelimit(2));
         let (mut entries, _) = ldap.search(base_dn, Scope::Subtree, filter, wanted).await?.success()?;
         ensure!(entries.len() < 2, "the filter finds several entries");

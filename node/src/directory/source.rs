@@ -76,6 +76,14 @@ pub fn public_key<'a>(question: &Question<'a>) -> Option<&'a PublicKey> {
     }
 }
 
+/// Returns the client's certificate as a line of text.
+pub fn certificate<'a>(question: &Question<'a>) -> Option<&'a str> {
+    match question.credential {
+        Credential::Certificate(certificate) => Some(&certificate.line),
+        _ => None,
+    }
+}
+
 pub fn is_password(question: &Question<'_>) -> bool {
     matches!(question.credential, Credential::Password(_))
 }

@@ -110,6 +110,7 @@ async fn api_server(
         .with_portal(config.served_portal().is_some())
         .with_codes(Arc::clone(&services.codes))
         .with_archive(Arc::clone(&services.archive))
+        .with_revocations_of_sftpgo(config.admin.revoke_as_sftpgo)
         .with_min_password_length(config.admin.min_password_length);
     services.core.login_monitor().add_ban_list(service.ban_list());
     let service = Arc::new(service);

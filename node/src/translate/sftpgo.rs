@@ -55,6 +55,7 @@ fn transfers(settings: &mut Settings, out: &mut Translation) -> Result<()> {
     }
     // SFTPGo has no setting for this, and its partners' scripts rely on it.
     out.file.set("sftp.rename_replaces", true);
+    out.file.set("admin.revoke_as_sftpgo", true);
     if settings.number::<u32>("common.rename_mode")? == Some(1) {
         out.file.set("stores.rename_folders", true);
     }

@@ -58,7 +58,8 @@ fn the_first_format_of_sftpgo_is_translated() {
 
     let sftp = json!({"listen": [{"address": "0.0.0.0:22"}], "idle_timeout": 5, "umask": "0022",
         "rename_replaces": true});
-    assert_eq!(settings(&out), json!({"sftp": sftp, "admin": {"listen": "127.0.0.1:9090"}}));
+    let admin = json!({"listen": "127.0.0.1:9090", "revoke_as_sftpgo": true});
+    assert_eq!(settings(&out), json!({"sftp": sftp, "admin": admin}));
     let import = "import sql --preset sftpgo --url-file /old.url --table people --every 10s --apply";
     assert_eq!(commands(&out), ["host-key import --only --allow-rsa /id_rsa", import]);
     assert!(out.notes.contains_key("data_provider.track_quota") && out.notes.contains_key("httpd"));
@@ -83,6 +84,7 @@ fn restrictions_of_sftpgo_that_a_node_has_are_carried_over() {
             "passive_ports": "50000-50100", "tls": {"certificate_file": "/c", "key_file": "/k"}},
         "actions": {"execute_on": ["upload"], "execute_sync": ["upload"], "publish_first": true, "hook": "/hook"},
         "storage": [{"name": "files", "path": "/homes"}],
+        "admin": {"revoke_as_sftpgo": true},
     });
     assert_eq!(settings(&out), expected);
     assert_eq!(commands(&out), ["import sftpgo /users.json --apply"]);
@@ -125,7 +127,7 @@ fn variables_override_the_file_and_the_first_place_that_sets_one_counts() {
 
     let sftp = json!({"listen": [{"address": "0.0.0.0:2022"}], "idle_timeout": 2, "umask": "027",
         "ciphers": ["aes192-ctr", "aes256-ctr"], "rename_replaces": true});
-    assert_eq!(settings(&out), json!({"sftp": sftp}));
+    assert_eq!(settings(&out), json!({"sftp": sftp, "admin": {"revoke_as_sftpgo": true}}));
     assert_eq!((out.database_url.as_deref(), out.restrictions), (Some("sqlite:/a.db"), BTreeMap::new()));
 }
 

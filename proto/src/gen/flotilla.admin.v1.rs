@@ -1872,6 +1872,12 @@ pub struct User {
     /// What the user must first do in the portal, in words. See Credentials.SetUserSetup.
     #[prost(string, tag = "48")]
     pub pending_setup: ::prost::alloc::string::String,
+    /// The source of the import that alone may change the user.
+    #[prost(string, tag = "49")]
+    pub owner: ::prost::alloc::string::String,
+    /// Each party that keeps the user disabled, in words.
+    #[prost(string, repeated, tag = "50")]
+    pub disabled_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A value in force that comes from a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2207,6 +2213,18 @@ pub struct AccessFinding {
     /// The name of that group, folder or directory.
     #[prost(string, tag = "5")]
     pub source_name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOverUserRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TakeOverUserResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2554,6 +2572,31 @@ pub mod users_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Users", "DeleteUser"));
             self.inner.unary(req, path, codec).await
         }
+        /// Takes a user from the import that owns it. Its row then revokes nothing. Permission edit_users, without a role.
+        pub async fn take_over_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TakeOverUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TakeOverUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Users/TakeOverUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Users", "TakeOverUser"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes the home and the missing folders that the permissions name. It can be repeated. Permission edit_users.
         pub async fn make_folders(
             &mut self,
@@ -2694,6 +2737,14 @@ pub mod users_server {
             request: tonic::Request<super::DeleteUserRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteUserResponse>,
+            tonic::Status,
+        >;
+        /// Takes a user from the import that owns it. Its row then revokes nothing. Permission edit_users, without a role.
+        async fn take_over_user(
+            &self,
+            request: tonic::Request<super::TakeOverUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TakeOverUserResponse>,
             tonic::Status,
         >;
         /// Makes the home and the missing folders that the permissions name. It can be repeated. Permission edit_users.
@@ -3127,6 +3178,51 @@ pub mod users_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Users/TakeOverUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct TakeOverUserSvc<T: Users>(pub Arc<T>);
+                    impl<
+                        T: Users,
+                    > tonic::server::UnaryService<super::TakeOverUserRequest>
+                    for TakeOverUserSvc<T> {
+                        type Response = super::TakeOverUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TakeOverUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Users>::take_over_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TakeOverUserSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7983,6 +8079,56 @@ pub struct LinkDirectoryUserResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLeftoversRequest {
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    /// The next_after of the previous response. Empty for the first page.
+    #[prost(string, tag = "2")]
+    pub after: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "ListLeftoversResponse")]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListLeftoversResponse {
+    /// May be empty although pages follow.
+    #[prost(message, repeated, tag = "1")]
+    pub users: ::prost::alloc::vec::Vec<Leftovers>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_after: ::prost::alloc::string::String,
+}
+/// What a user has from its directory.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Leftovers")]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Leftovers {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The fingerprints of the keys.
+    #[prost(string, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The fields in force that the groups restrict.
+    #[prost(string, repeated, tag = "4")]
+    pub restricted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettleLeftoversRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// Whether the user keeps them. Otherwise it loses them, and keeps its home.
+    #[prost(bool, tag = "2")]
+    pub adopt: bool,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SettleLeftoversResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
 /// Generated client implementations.
 pub mod directories_client {
     #![allow(
@@ -8101,7 +8247,7 @@ pub mod directories_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lets a user's directory replace the fields that admins have edited, at the next login. Permission edit_users.
+        /// Clears the edits that grant, and lets the user's directory replace the others that it sets. Permission edit_users.
         pub async fn reset_directory_user(
             &mut self,
             request: impl tonic::IntoRequest<super::ResetDirectoryUserRequest>,
@@ -8185,6 +8331,61 @@ pub mod directories_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the users who have groups or keys from a directory. With credentials_only, it refuses them. Permission
+        /// view_users.
+        pub async fn list_leftovers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListLeftoversRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLeftoversResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Directories/ListLeftovers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Directories", "ListLeftovers"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes those groups and keys of a user an admin's, or removes them. Permission edit_users.
+        pub async fn settle_leftovers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SettleLeftoversRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SettleLeftoversResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Directories/SettleLeftovers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Directories", "SettleLeftovers"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -8208,7 +8409,7 @@ pub mod directories_server {
             tonic::Response<super::ListDirectoriesResponse>,
             tonic::Status,
         >;
-        /// Lets a user's directory replace the fields that admins have edited, at the next login. Permission edit_users.
+        /// Clears the edits that grant, and lets the user's directory replace the others that it sets. Permission edit_users.
         async fn reset_directory_user(
             &self,
             request: tonic::Request<super::ResetDirectoryUserRequest>,
@@ -8230,6 +8431,23 @@ pub mod directories_server {
             request: tonic::Request<super::LinkDirectoryUserRequest>,
         ) -> std::result::Result<
             tonic::Response<super::LinkDirectoryUserResponse>,
+            tonic::Status,
+        >;
+        /// Lists the users who have groups or keys from a directory. With credentials_only, it refuses them. Permission
+        /// view_users.
+        async fn list_leftovers(
+            &self,
+            request: tonic::Request<super::ListLeftoversRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLeftoversResponse>,
+            tonic::Status,
+        >;
+        /// Makes those groups and keys of a user an admin's, or removes them. Permission edit_users.
+        async fn settle_leftovers(
+            &self,
+            request: tonic::Request<super::SettleLeftoversRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SettleLeftoversResponse>,
             tonic::Status,
         >;
     }
@@ -8476,6 +8694,96 @@ pub mod directories_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LinkDirectoryUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Directories/ListLeftovers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListLeftoversSvc<T: Directories>(pub Arc<T>);
+                    impl<
+                        T: Directories,
+                    > tonic::server::UnaryService<super::ListLeftoversRequest>
+                    for ListLeftoversSvc<T> {
+                        type Response = super::ListLeftoversResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListLeftoversRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Directories>::list_leftovers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListLeftoversSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Directories/SettleLeftovers" => {
+                    #[allow(non_camel_case_types)]
+                    struct SettleLeftoversSvc<T: Directories>(pub Arc<T>);
+                    impl<
+                        T: Directories,
+                    > tonic::server::UnaryService<super::SettleLeftoversRequest>
+                    for SettleLeftoversSvc<T> {
+                        type Response = super::SettleLeftoversResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SettleLeftoversRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Directories>::settle_leftovers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SettleLeftoversSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11339,6 +11647,9 @@ pub struct ImportSource {
     /// Whether an import has followed the source, and its next round is overdue.
     #[prost(bool, tag = "16")]
     pub has_stopped: bool,
+    /// Whether only this source may change its users.
+    #[prost(bool, tag = "17")]
+    pub owns_users: bool,
 }
 /// Nested message and enum types in `ImportSource`.
 pub mod import_source {
@@ -11451,6 +11762,11 @@ pub struct PreparePlanResponse {
     /// Whether the cluster keeps a directory from creating users whose rows wait.
     #[prost(bool, tag = "12")]
     pub holds_directories: bool,
+    /// Whether a source can own its users and hand over their groups, and whether this one owns them.
+    #[prost(bool, tag = "13")]
+    pub allows_owners: bool,
+    #[prost(bool, tag = "14")]
+    pub owns_users: bool,
 }
 /// A role, folder, group or address list entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11503,8 +11819,14 @@ pub struct JudgeRowsRequest {
     #[prost(string, optional, tag = "6")]
     pub ftp_ascii: ::core::option::Option<::prost::alloc::string::String>,
     /// The directory that checks the users of `credentials`. A user that it has created must be disabled.
+    /// "\*" stands for every directory.
     #[prost(string, tag = "7")]
     pub directory: ::prost::alloc::string::String,
+    /// Judges the rows as if the source owned its users already.
+    #[prost(bool, tag = "8")]
+    pub owns_users: bool,
+    #[prost(enumeration = "judge_rows_request::Logins", tag = "9")]
+    pub tried_logins: i32,
 }
 /// Nested message and enum types in `JudgeRowsRequest`.
 pub mod judge_rows_request {
@@ -11548,6 +11870,46 @@ pub mod judge_rows_request {
         /// As in Row. Another date than the recorded one suspends the user.
         #[prost(uint64, tag = "8")]
         pub created_at: u64,
+    }
+    /// The rows about which the node asks their LDAP servers, as a login would.
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Logins {
+        Unspecified = 0,
+        OfWrittenRows = 1,
+        OfAllRows = 2,
+    }
+    impl Logins {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "LOGINS_UNSPECIFIED",
+                Self::OfWrittenRows => "LOGINS_OF_WRITTEN_ROWS",
+                Self::OfAllRows => "LOGINS_OF_ALL_ROWS",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "LOGINS_UNSPECIFIED" => Some(Self::Unspecified),
+                "LOGINS_OF_WRITTEN_ROWS" => Some(Self::OfWrittenRows),
+                "LOGINS_OF_ALL_ROWS" => Some(Self::OfAllRows),
+                _ => None,
+            }
+        }
     }
 }
 /// The credentials that an imported user has here, and no longer at the source.
@@ -11626,6 +11988,12 @@ pub struct RowVerdict {
     /// Whether the row takes over a user that its directory has created.
     #[prost(bool, tag = "14")]
     pub takes_over: bool,
+    /// Those of `fields` in which the row is as it was. They change because of an edit or a directory.
+    #[prost(string, repeated, tag = "15")]
+    pub fields_of_others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// With `owns_users`: those of the user's edits that this row drops.
+    #[prost(message, optional, tag = "16")]
+    pub edits: ::core::option::Option<list_imported_response::Edits>,
 }
 /// Nested message and enum types in `RowVerdict`.
 pub mod row_verdict {
@@ -11702,6 +12070,18 @@ pub struct JudgeRowsResponse {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// The users of `rows` whom their directory would refuse. Their verdicts have the reasons.
+    #[prost(string, repeated, tag = "7")]
+    pub locked_out: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of logins that were to be tried, but whose server is down or slow.
+    #[prost(uint64, tag = "8")]
+    pub untried_logins: u64,
+    /// The users of `rows` who have the home of a directory's group in place of their own.
+    #[prost(string, repeated, tag = "9")]
+    pub moved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The groups that both `rows` and their LDAP servers give. Those servers cannot remove them.
+    #[prost(string, repeated, tag = "10")]
+    pub shared_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListImportedRequest {
@@ -11715,6 +12095,12 @@ pub struct ListImportedRequest {
     /// Lists the source's roles, folders, groups and address list entries instead of its users.
     #[prost(bool, tag = "4")]
     pub records: bool,
+    /// Lists the edits of the source's users instead, also of the disabled ones.
+    #[prost(bool, tag = "5")]
+    pub edits: bool,
+    /// Lists the users as if the source owned them already.
+    #[prost(bool, tag = "6")]
+    pub owns_users: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListImportedResponse {
@@ -11725,6 +12111,8 @@ pub struct ListImportedResponse {
     pub next_page_token: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "3")]
     pub records: ::prost::alloc::vec::Vec<list_imported_response::Record>,
+    #[prost(message, repeated, tag = "4")]
+    pub edits: ::prost::alloc::vec::Vec<list_imported_response::Edits>,
 }
 /// Nested message and enum types in `ListImportedResponse`.
 pub mod list_imported_response {
@@ -11751,6 +12139,53 @@ pub mod list_imported_response {
         /// Whether it is an entry of the safe list.
         #[prost(bool, tag = "5")]
         pub is_safe: bool,
+    }
+    /// What a user loses if its source becomes its owner.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Edits {
+        #[prost(string, tag = "1")]
+        pub username: ::prost::alloc::string::String,
+        #[prost(string, repeated, tag = "2")]
+        pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        /// The fields in force that the edits restrict.
+        #[prost(string, repeated, tag = "3")]
+        pub restricted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        /// Present if the password may have been changed here: the stored hash, which is empty if there is none.
+        #[prost(string, optional, tag = "4")]
+        pub password_hash: ::core::option::Option<::prost::alloc::string::String>,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HandOverGroupsRequest {
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Hands over the groups of this page. Without it, nothing changes.
+    #[prost(bool, tag = "3")]
+    pub apply: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HandOverGroupsResponse {
+    /// May be empty although pages follow.
+    #[prost(message, repeated, tag = "1")]
+    pub memberships: ::prost::alloc::vec::Vec<hand_over_groups_response::Membership>,
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `HandOverGroupsResponse`.
+pub mod hand_over_groups_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Membership {
+        #[prost(string, tag = "1")]
+        pub username: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub group: ::prost::alloc::string::String,
+        #[prost(string, tag = "3")]
+        pub directory: ::prost::alloc::string::String,
+        /// Empty if the group is handed over. Otherwise it stays, and these fields are the reason.
+        #[prost(string, repeated, tag = "4")]
+        pub kept_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11850,6 +12285,9 @@ pub struct AdvanceRunRequest {
     /// the SHA-256 of its lowercase NFC form, in little-endian order.
     #[prost(fixed64, repeated, tag = "11")]
     pub deleted_names: ::prost::alloc::vec::Vec<u64>,
+    /// For STEP_OWN_USERS: the log index from PreparePlan.
+    #[prost(uint64, tag = "12")]
+    pub planned_at: u64,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -11900,6 +12338,10 @@ pub mod advance_run_request {
         NoteDirectory = 16,
         /// Records `directory` and `deleted_names`. It belongs to no run.
         NoteDeletedRows = 17,
+        /// Makes the source the owner of its users. It fails if one of them was edited after `planned_at`.
+        OwnUsers = 18,
+        /// Lets admins edit the source's users again. It belongs to no run.
+        ReleaseUsers = 19,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -11926,6 +12368,8 @@ pub mod advance_run_request {
                 Self::NoteColumns => "STEP_NOTE_COLUMNS",
                 Self::NoteDirectory => "STEP_NOTE_DIRECTORY",
                 Self::NoteDeletedRows => "STEP_NOTE_DELETED_ROWS",
+                Self::OwnUsers => "STEP_OWN_USERS",
+                Self::ReleaseUsers => "STEP_RELEASE_USERS",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11949,6 +12393,8 @@ pub mod advance_run_request {
                 "STEP_NOTE_COLUMNS" => Some(Self::NoteColumns),
                 "STEP_NOTE_DIRECTORY" => Some(Self::NoteDirectory),
                 "STEP_NOTE_DELETED_ROWS" => Some(Self::NoteDeletedRows),
+                "STEP_OWN_USERS" => Some(Self::OwnUsers),
+                "STEP_RELEASE_USERS" => Some(Self::ReleaseUsers),
                 _ => None,
             }
         }
@@ -12230,6 +12676,31 @@ pub mod imports_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "AdvanceRun"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the imported groups that the users' LDAP servers map too, and lets those servers decide about them.
+        pub async fn hand_over_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HandOverGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::HandOverGroupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Imports/HandOverGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "HandOverGroups"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -12293,6 +12764,14 @@ pub mod imports_server {
             &self,
             request: tonic::Request<super::AdvanceRunRequest>,
         ) -> std::result::Result<tonic::Response<super::RunResponse>, tonic::Status>;
+        /// Lists the imported groups that the users' LDAP servers map too, and lets those servers decide about them.
+        async fn hand_over_groups(
+            &self,
+            request: tonic::Request<super::HandOverGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::HandOverGroupsResponse>,
+            tonic::Status,
+        >;
     }
     /// All calls require the permission "\*". They are idempotent, so none has a request id.
     #[derive(Debug)]
@@ -12667,6 +13146,51 @@ pub mod imports_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AdvanceRunSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Imports/HandOverGroups" => {
+                    #[allow(non_camel_case_types)]
+                    struct HandOverGroupsSvc<T: Imports>(pub Arc<T>);
+                    impl<
+                        T: Imports,
+                    > tonic::server::UnaryService<super::HandOverGroupsRequest>
+                    for HandOverGroupsSvc<T> {
+                        type Response = super::HandOverGroupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HandOverGroupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Imports>::hand_over_groups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = HandOverGroupsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

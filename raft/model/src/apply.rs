@@ -62,7 +62,8 @@ mod validate;
 
 pub(crate) use account::MAX_ENDED;
 pub(crate) use admit_node::MAX_NODES;
-pub use import::{Difference, MergePreview, PlannedRound, Unapplied};
+pub use directory::{Leftovers, ResetValues};
+pub use import::{Difference, DroppedEdits, Handover, MergePreview, PlannedRound, Unapplied};
 pub(crate) use once::{MAX_ANSWERED, NUMBER_WINDOW};
 pub(crate) use reseal_secrets::MAX_RESEALED as MAX_SECRETS;
 use scope::Scope;
@@ -119,7 +120,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::CreateUser(command) => create_user::apply(scope, command),
         Command::UpdateUser(command) => update_user::apply(scope, command),
         Command::ReplaceUser(command) => replace_user::apply(scope, command),
-        Command::DeleteUser(command) => delete_user::apply(scope, command),
+        Command::DeleteUser(command) => delete_user::for_admin(scope, command),
         Command::OpenSession(command) => open_session::apply(scope, id, command),
         Command::AddSlot(command) => add_slot::apply(scope, id, command),
         Command::CloseSession(command) => close_session::apply(scope, id, command),
@@ -166,6 +167,8 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::DeleteAutomation(command) => named::delete::<crate::AutomationSpec>(scope, command),
         Command::Automation(command) => automations::apply(scope, id, command),
         Command::Portal(command) => portal::apply(scope, command),
+        Command::TakeOverUser(username) => import::take_over(scope, username),
+        Command::SettleLeftovers(command) => directory::settle_leftovers(scope, command),
         Command::UpdateMembers(group) => update_members::apply(scope, group),
     }
 }

@@ -143,4 +143,7 @@ pub enum Command {
         name: crate::StorageName,
         copy_id: u64,
     },
+    /// Takes a user from the source that owns it, and leaves it to the admins.
+    TakeOverUser(crate::Username),
+    SettleLeftovers(SettleLeftovers),
 }

@@ -386,4 +386,7 @@ pub enum RunTransition {
     Shown,
     Finished,
     Undone,
+    /// The source has become the owner of its users. This and the next one need no run.
+    OwnsUsers,
+    ReleasedUsers,
 }

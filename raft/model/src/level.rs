@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 15;
+pub const FEATURE_LEVEL: u32 = 16;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
@@ -154,3 +154,14 @@ pub const REPEATED_DROPS: u32 = 15;
 pub const GUEST_ARCHIVES: u32 = 15;
 /// All nodes fill the due date into the names of a deadline.
 pub const DATED_NAMES: u32 = 15;
+
+/// A source can own its users, and a directory can check credentials without storing anything.
+pub const SINGLE_OWNERS: u32 = 16;
+/// A server's primary group replaces no imported home, and an import can hand its groups to that server.
+pub const IMPORTED_HOMES: u32 = 16;
+/// A reset of a directory's user clears the edits that grant.
+pub const CLEARING_RESETS: u32 = 16;
+/// A new role closes an account for its writer only if the former tenant had closed it.
+pub const NEUTRAL_ROLES: u32 = 16;
+/// The patterns of a tenant's automations have a bound on their total size.
+pub const PATTERN_BYTES: u32 = 16;

@@ -43,7 +43,9 @@ pub mod snapshot;
 pub mod state;
 mod table;
 
-pub use apply::{Difference, MergePreview, Overlap, PlannedRound, Unapplied};
+pub use apply::{
+    Difference, DroppedEdits, Handover, Leftovers, MergePreview, Overlap, PlannedRound, ResetValues, Unapplied,
+};
 pub use cidr::{Cidr, InvalidCidr};
 pub use history::EventsError;
 pub use index::{Referrer, SlotCount};

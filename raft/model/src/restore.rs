@@ -152,6 +152,7 @@ impl State {
             directory_shares: self.directory_shares.clone(),
             source_directories: self.source_directories.clone(),
             deleted_rows: self.deleted_rows.clone(),
+            owning_sources: self.owning_sources.clone(),
             closures: self.closures.clone(),
             totps: self.totps.clone(),
             setups: self.setups.clone(),

@@ -103,6 +103,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::DeletedRows>(),
     section::<crate::StorageBreak>(),
     section::<crate::DroppedFiles>(),
+    section::<crate::OwningSource>(),
 ];
 
 /// An error in reading a snapshot.

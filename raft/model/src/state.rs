@@ -40,6 +40,7 @@ pub struct State {
     pub(crate) source_columns: Table<crate::SourceColumns>,
     pub(crate) source_directories: Table<crate::SourceDirectory>,
     pub(crate) deleted_rows: Table<crate::DeletedRows>,
+    pub(crate) owning_sources: Table<crate::OwningSource>,
     pub(crate) uploads: Table<Uploads>,
     pub(crate) last_scans: Table<crate::LastScan>,
     pub(crate) pending_actions: Table<PendingAction>,

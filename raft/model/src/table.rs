@@ -231,6 +231,7 @@ row!(crate::Closure, 72, closures, Username, |row| row.username.clone());
 row!(crate::DirectoryShare, 73, directory_shares, Username, |row| row.username.clone());
 row!(crate::SourceDirectory, 74, source_directories, Name, |row| row.source.clone());
 row!(crate::DeletedRows, 77, deleted_rows, Name, |row| row.source.clone());
+row!(crate::OwningSource, 80, owning_sources, Name, |row| row.source.clone());
 row!(crate::ImportedGroup, 57, imported_groups, Name, |row| row.name.clone());
 row!(crate::Suspension, 58, suspensions, Username, |row| row.username.clone());
 row!(crate::FollowedSource, 59, followed_sources, Name, |row| row.source.clone());

@@ -15,6 +15,7 @@ mod json;
 mod member;
 mod retention;
 pub mod secret;
+pub mod unknown_fields;
 mod unsettled;
 
 use std::collections::BTreeMap;
@@ -103,12 +104,14 @@ impl Installation {
 
     /// Moves the quotas of a group's mounts to their folders.
     pub fn fit_group(&mut self, group: &mut Value) -> Result<()> {
+        unknown_fields::check(group)?;
         let owner = format!("group:{}", json::text(&group["name"]));
         self.folders.take_quotas(group, &owner)
     }
 
     /// Gives a folder the quota that its mounts ask for. Returns a note if it does not work as in SFTPGo.
     pub fn fit_folder(&self, folder: &mut Value) -> Result<Option<String>> {
+        unknown_fields::check(folder)?;
         self.folders.give_quota(folder, self.is_own)
     }
 

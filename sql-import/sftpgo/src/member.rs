@@ -26,6 +26,8 @@ pub struct FittedUser {
 impl Installation {
     /// Rewrites a user, or refuses it. `created_at` is in Unix milliseconds, and 0 if it is not known.
     pub fn fit_user(&mut self, user: &mut Value, created_at: u64) -> Result<FittedUser> {
+        crate::unknown_fields::check(user)?;
+
         let is_object = |part: &Value| part.is_object() || part.is_null();
         ensure!(user.is_object() && is_object(&user["filters"]), "it or its filters are no JSON object");
         let known = |one: &Value| Some((number(&one["type"]), self.groups.get(text(&one["name"]))?));

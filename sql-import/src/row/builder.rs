@@ -18,6 +18,7 @@ pub(super) struct UserBuilder<'a> {
     keys: Vec<String>,
     salt: Salt,
     start_folder: Option<String>,
+    has_empty_home: bool,
     pub is_deleted: bool,
     pub user: User,
 }
@@ -32,6 +33,7 @@ impl<'a> UserBuilder<'a> {
             keys: Vec::new(),
             salt: Salt::default(),
             start_folder: None,
+            has_empty_home: false,
             is_deleted: false,
             user: User::default(),
         }
@@ -79,6 +81,7 @@ impl<'a> UserBuilder<'a> {
 
     fn home(&mut self, text: &str) -> Result<()> {
         self.user.home = home::read(text, &self.name, &self.mapping.homes)?;
+        self.has_empty_home = text.is_empty();
         if self.mapping.excludes("filters.start_directory") {
             return Ok(());
         }
@@ -159,7 +162,7 @@ impl<'a> UserBuilder<'a> {
     }
 
     pub fn finish(self) -> Result<User> {
-        let UserBuilder { mapping, name, mut record, mut keys, mut user, start_folder, .. } = self;
+        let UserBuilder { mapping, name, mut record, mut keys, mut user, start_folder, has_empty_home, .. } = self;
         if let Some(template) = &mapping.keys {
             keys.extend(keys::read_path(template.replace("%username%", &name).as_ref())?);
         }
@@ -171,6 +174,11 @@ impl<'a> UserBuilder<'a> {
         }
         user.store = store::place(&record["filesystem"]);
         user.home.take_if(|_| user.store.is_some());
+        if has_empty_home && user.store.is_none() {
+            // ProFTPD refuses such a row.
+            user.notes
+                .push("its home is empty, so it gets the folder of its name: `--require home_dir` refuses it".into());
+        }
         user.has_secrets = user.store.is_some() || !record["filters"]["totp_config"].is_null();
         user.needs = Key::all_in(&record);
         if let Some(home) = &user.home {

@@ -1,9 +1,11 @@
 //! Parses the JSON cells of all SFTPGo versions: permissions, filters, memberships and mounts.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use flotilla_model::{Permission, rights};
+use flotilla_sftpgo::unknown_fields;
 use serde_json::{Map, Value, json};
 
+use crate::intake::is_listed;
 use crate::mapping::Mapping;
 
 /// Parses a user's permissions. The cell is either a JSON object that maps paths to permissions, or a single list for
@@ -60,10 +62,19 @@ pub(crate) fn mounts(text: &str, mapping: &Mapping) -> Result<Value> {
     let fields = if mapping.excludes("folder_quotas") { &fields[2..] } else { &fields[..] };
     let mount = |given: &Value| {
         flotilla_sftpgo::check_mount(given)?;
+        refuse_unknown(unknown_fields::of_mount(given), mapping)?;
         ensure!(given["name"].is_string(), "a folder has no name: upgrade SFTPGo to version 2 first");
         Ok(pick(given, fields))
     };
     serde_json::from_str::<Vec<Value>>(text).ok().context("not a JSON list")?.iter().map(mount).collect()
+}
+
+/// Fails for the first of these unknown fields that the mapping does not call harmless.
+pub(crate) fn refuse_unknown<'a>(mut names: impl Iterator<Item = &'a str>, mapping: &Mapping) -> Result<()> {
+    if let Some(name) = names.find(|name| !is_listed(&mapping.harmless, name)) {
+        bail!("unknown field `{name:.64}`: correct it, or name it in `--harmless` if it restricts nobody");
+    }
+    Ok(())
 }
 
 /// Returns an object with those of the named fields that are not null.

@@ -1,19 +1,25 @@
 //! Parses SFTPGo's `filesystem` setting.
 
 use anyhow::{Result, bail, ensure};
+use flotilla_sftpgo::unknown_fields;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::sftpgo::{cell, object, pick};
+use super::sftpgo::{cell, object, pick, refuse_unknown};
 use crate::mapping::Mapping;
 
 /// Returns the settings of an object store, or null for a local folder. Any other kind of storage is an error, because
 /// its user would have an empty home after the import.
 pub(crate) fn read(text: &str, mapping: &Mapping) -> Result<Value> {
     let given = Value::Object(object(text)?);
+    refuse_unknown(unknown_fields::of_filesystem(&given), mapping)?;
+
     let Some(table) = table(&given)? else { return Ok(Value::Null) };
     ensure!(given[table].is_object(), "{table}: not a JSON object");
     let mut store = pick(&given, &["provider", table, "cryptconfig"]);
+    if let Some(encryption) = store.get_mut("cryptconfig") {
+        *encryption = pick(encryption, &["passphrase"]);
+    }
     if let Some(s3) = store.get_mut("s3config") {
         ensure!(!cell(&s3["access_secret"]).starts_with("$aes$"), "its secret is from SFTPGo 1: upgrade SFTPGo first");
         if cell(&s3["access_key"]).is_empty() && cell(&s3["credentials"]).is_empty() {

@@ -74,6 +74,40 @@ fn a_file_that_cannot_be_read_whole_names_the_cause_and_gives_no_user() {
 }
 
 #[test]
+fn a_required_field_refuses_its_empty_cells_unless_they_have_a_meaning() {
+    let table = "login,ipaccess\nann,192.0.2.1\nbob, \neve,[]\njoe,\",\"\n";
+    let read = |rule: &str| {
+        rows(table, Format::Csv, &format!("required = ['allowed_ip']\nfields.allowed_ip = {rule}")).unwrap()
+    };
+
+    let found = read("'ipaccess'");
+    assert_eq!(found[0]["username"], "ann");
+    for refused in &found[1..4] {
+        assert!(refused.as_str().unwrap().contains(": allowed_ip: it is empty"), "{found:?}");
+    }
+
+    assert_eq!(read("{column = 'ipaccess', value = 'nobody'}")[1]["status"], 0);
+    assert!(rows(table, Format::Csv, "required = ['allowed']").unwrap_err().contains("is not a field"));
+    assert!(rows(table, Format::Csv, "required = ['home_dir']").unwrap_err().contains("no column gives it"));
+}
+
+#[test]
+fn an_unknown_field_in_a_mount_or_a_filesystem_refuses_its_user() {
+    let mount = json!({"name": "docs", "virtual_path": "/docs", "readonly": true, "future": false});
+    let dump = json!({"users": [
+        {"username": "ann", "status": 1, "permissions": {"/": ["*"]}, "virtual_folders": [mount]},
+        {"username": "bob", "status": 1, "permissions": {"/": ["*"]}, "filesystem": {"provder": 1}},
+    ]});
+    let read = |mapping| rows(dump.to_string(), Format::SftpgoDump(|_, _| Ok(())), mapping).unwrap();
+
+    let refused = read("");
+    assert!(refused[0].to_string().contains("unknown field `readonly`"), "{refused:?}");
+    assert!(refused[1].to_string().contains("unknown field `provder`"), "{refused:?}");
+
+    assert!(read("harmless = ['readonly', 'provder']").iter().all(Value::is_object));
+}
+
+#[test]
 fn passwd_and_shadow_give_people_and_no_system_accounts() {
     let shadow = file(format!("root:{HASH}:1:0:99999:7:::\nann:{HASH}:1:0:99999:7::20000:\nbob:!{HASH}:1:::::0:\n"));
     let passwd = "root:x:0:0::/root:/bin/sh\n# people\nann:x:1000:100:Zoë,,,:/home/ann:/bin/sh\nbob:x:1001:0:::\nweb:HASH:33:33::/www:\nodd:x\n";

@@ -16,7 +16,7 @@ use flotilla_api::Verb;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::service::records::preview::flaws_of_user;
 use flotilla_api::service::records::user_search::UserState;
-use flotilla_model::{Status, User};
+use flotilla_model::{State, Status, User};
 use maud::{Markup, html};
 
 use self::activity::RecentActivity;
@@ -55,10 +55,11 @@ async fn show(cx: Arc<Context>) -> Outcome {
         partner::card(&cx, &state, user),
     );
     let values = InForce::of_user(&cx, &state, user);
-    let heading = heading(&cx, user, UserState::of(&state, user, wall_ms()));
+    let heading = heading(&cx, user, UserState::of(&state, user, wall_ms()), state.owner_of(user).is_some());
     let content = html! {
         (cx.live("heading", heading))
         (cx.live("problem", activity.problem(&cx, &state, user, &last_used)))
+        (cx.live("owner", owner(&state, user)))
         (cx.live("setup", setup::notice(&state, user)))
         (cx.live("flaws", ui::warnings(&flaws_of_user(&state, user, cx.service.storage_folders()), "")))
         (cx.live("usage", usage.figures(&cx, user)))
@@ -80,7 +81,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new(name, content).into())
 }
 
-fn heading(cx: &Context, user: &User, state: UserState) -> Markup {
+fn heading(cx: &Context, user: &User, state: UserState, is_owned: bool) -> Markup {
     let about = Vec::from_iter([user.description.as_str(), &user.email].into_iter().filter(|text| !text.is_empty()));
     html! {
         div.head {
@@ -93,10 +94,21 @@ fn heading(cx: &Context, user: &User, state: UserState) -> Markup {
                 }
                 @if !about.is_empty() { p.soft { (ui::text(about.join(" · "))) } }
             }
-            div.row { (buttons(cx, user)) }
+            div.row { (buttons(cx, user, is_owned)) }
         }
         @if let Some(why) = user.lockout() { @if user.is_suspended() { (suspension(why)) } @else { (lockout(why)) } }
     }
+}
+
+/// Says why an owned user has no button to edit it.
+fn owner(state: &State, user: &User) -> Markup {
+    let Some(source) = state.owner_of(user) else { return html! {} };
+
+    let text = html! {
+        b { "The import " (ui::text(source)) " owns this user." }
+        " Make changes in its source. Here you can disable the user, end its sessions and reset its one-time codes."
+    };
+    ui::notice(ui::Tone::Soft, text, "")
 }
 
 fn suspension(why: &str) -> Markup {
@@ -114,12 +126,12 @@ fn lockout(why: &str) -> Markup {
     ui::notice(ui::Tone::Bad, text, "")
 }
 
-fn buttons(cx: &Context, user: &User) -> Markup {
+fn buttons(cx: &Context, user: &User, is_owned: bool) -> Markup {
     let (name, revision) = (user.username.as_str(), user.revision.to_string());
     let fields = [("name", name), ("revision", &revision)];
     let others = html! {
         @if cx.may(Verb::CreateUser) { a href=(ui::url("/user/new", &[("copy", name)])) { "Duplicate" } }
-        @if cx.may(Verb::ResetPassword) && user.password_hash.is_some() {
+        @if cx.may(Verb::ResetPassword) && user.password_hash.is_some() && !is_owned {
             a href=(ui::url("/user/password", &[("name", name)])) { "Reset password" }
         }
         @if cx.may(Verb::UpdateUser) { a href=(ui::url("/user/totp", &[("name", name)])) { "One-time codes" } }
@@ -127,13 +139,13 @@ fn buttons(cx: &Context, user: &User) -> Markup {
             a href=(ui::url("/user/setup", &[("name", name)])) { "Guided setup" }
         }
         @if user.spec().status == Status::Enabled { (cx.post_button("/user/disable", &fields, "", "Disable…")) }
-        (cx.post_button("/user/delete", &fields, "danger", "Delete…"))
+        @if !is_owned { (cx.post_button("/user/delete", &fields, "danger", "Delete…")) }
     };
     html! {
         @if user.spec().status == Status::Disabled { (cx.post_button("/user/enable", &fields, "", "Enable")) }
         a.button href=(ui::url("/user/access", &[("name", name)])) { (Icon::Ask) "Check access" }
         @if !others.0.is_empty() { details #more .menu { summary.button { "More" (Icon::Open) } div.card { (others) } } }
-        @if cx.may(Verb::UpdateUser) {
+        @if cx.may(Verb::UpdateUser) && !is_owned {
             a.button.main href=(ui::url("/user/edit", &[("name", name)])) { (Icon::Edit) "Edit" }
         }
     }

@@ -56,7 +56,8 @@ struct AdminFiltersBody {
     totp_config: Value,
     /// The addresses and networks that the admin may connect from. Empty means all.
     allow_list: Vec<String>,
-    /// Whether API keys that are not bound to a particular admin may act as this admin. Its own keys always work.
+    /// Whether API keys that are not bound to a particular admin may act as this admin. Its own keys need this only
+    /// with `admin.revoke_as_sftpgo`.
     allow_api_key_auth: Option<bool>,
 }
 
@@ -134,7 +135,7 @@ impl JsonRecord for AdminSpec {
         if Totp::is_claimed(&body.filters.totp_config) {
             check_enrolled(&service.local_state(), &TotpOwner::Admin(name.clone()))?;
         }
-        if body.filters.allow_api_key_auth == Some(false) {
+        if body.filters.allow_api_key_auth == Some(false) && !service.revokes_as_sftpgo() {
             kept_credentials::warn_of_api_keys(&service.local_state(), name);
         }
 

@@ -13,6 +13,7 @@ use crate::error::ApiError;
 use crate::service::records::generic::missing;
 use crate::service::request::checks;
 use crate::service::request::checks::optional_name;
+use crate::service::request::request_context;
 use crate::service::request::rows::PageRequest;
 use crate::service::{AppliedChange, Caller, Service};
 
@@ -100,6 +101,14 @@ impl Service {
         caller.authorize(Verb::Record(RecordAction::Create, KIND))?;
         label(&input.label)?;
         let hash = Some(checks::hash(hash)?);
+        if let Ok(admin) = name::record_name(&input.admin)
+            && self.refuses_api_keys_of(&admin)
+        {
+            request_context::warn(format!(
+                "the key is refused until you run `flotilla admin update {admin} --allow-api-key-auth true`"
+            ));
+        }
+
         // Check the expiry only after looking for an earlier reply. A retry may arrive after the key has expired.
         let put = |_: &State| {
             checks::future_expiry(input.expires_at)?;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::ConnectInfo;
-use flotilla_model::{AdminSpec, State, Status};
+use flotilla_model::{AdminSpec, Name, State, Status, TokenKind};
 
 pub use self::caller::Caller;
 pub(crate) use self::caller::split_actor;
@@ -100,11 +100,17 @@ impl Service {
             (Credential::Bearer(token), verb) => {
                 let auth = self.auth_state(verb).await?;
                 let state = self.founded_state().await?;
-                self.finish_authentication(&auth, by_bearer(&state, token, source))
+                self.finish_authentication(
+                    &auth,
+                    by_bearer(&state, token, source).and_then(|it| self.check_api_key(it)),
+                )
             }
             (Credential::ApiKey(text), verb) => {
                 let auth = self.auth_state(verb).await?;
-                self.finish_authentication(&auth, by_api_key(&auth.state, text, source))
+                self.finish_authentication(
+                    &auth,
+                    by_api_key(&auth.state, text, source).and_then(|it| self.check_api_key(it)),
+                )
             }
         }
     }
@@ -128,7 +134,7 @@ impl Service {
             (Some(token), admin) => {
                 let row = state.token_by_hash(&token.hash).filter(|row| row.name == token.name);
                 let row = row.ok_or_else(|| refused("the token was revoked"))?;
-                caller_of_token(&state, row, admin.as_ref(), caller.source)?
+                self.check_api_key(caller_of_token(&state, row, admin.as_ref(), caller.source)?)?
             }
             (None, Some(name)) => {
                 let admin = state.record::<AdminSpec>(name);
@@ -139,6 +145,22 @@ impl Service {
         };
         now.authorize(verb)?;
         Ok(now)
+    }
+
+    fn check_api_key(&self, caller: Caller) -> Result<Caller, ApiError> {
+        let has_key = caller.token.as_ref().is_some_and(|token| matches!(token.kind, TokenKind::ApiKey { .. }));
+        match &caller.admin {
+            Some(admin) if has_key && self.refuses_api_keys_of(admin) => {
+                Err(refused(format!("admin {admin} does not allow API keys (filters.allow_api_key_auth)")))
+            }
+            _ => Ok(caller),
+        }
+    }
+
+    /// With `admin.revoke_as_sftpgo`, even an admin's own API keys work only if that admin allows API keys.
+    pub(super) fn refuses_api_keys_of(&self, admin: &Name) -> bool {
+        let allows = || self.local_state().record::<AdminSpec>(admin).is_some_and(|row| row.spec.allow_api_key_auth);
+        self.revokes_as_sftpgo() && !allows()
     }
 
     /// Waits for a read barrier and returns the state to authenticate against.

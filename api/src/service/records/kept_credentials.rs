@@ -23,7 +23,8 @@ pub(crate) fn warn_of_api_keys(state: &State, admin: &Name) {
     let keys = api_keys_of(state, admin);
     if !keys.is_empty() {
         request_context::warn(format!(
-            "filters.allow_api_key_auth: the admin's own API keys still work: {}. DELETE /apikeys/ID ends one",
+            "filters.allow_api_key_auth: without admin.revoke_as_sftpgo, the admin's own API keys still work: {}. \
+             DELETE /apikeys/ID ends one",
             listed(&keys)
         ));
     }

@@ -8,6 +8,7 @@ use flotilla_model::{Mount, Rule, Rules, State, UserPatch, UserSpec, Username};
 pub struct OmittedFields {
     pub status: bool,
     pub password: bool,
+    pub groups: bool,
     /// The names of whole rules, and of a folder's limits.
     pub names: Vec<&'static str>,
     /// The monthly reset of a transfer quota.
@@ -30,6 +31,7 @@ impl OmittedFields {
 
     /// Converts full user settings into a patch that overwrites every field except the omitted ones.
     pub(crate) fn patch(&self, state: &State, username: &Username, mut spec: UserSpec) -> UserPatch {
+        self.fill_groups(state, username, &mut spec);
         if let Some(user) = state.user(username) {
             self.fill_rules(&mut spec.rules, user.own_rules());
             self.fill_mounts(&mut spec.rules.mounts, &user.own_rules().mounts);
@@ -39,6 +41,14 @@ impl OmittedFields {
         let all = UserPatch::from(spec);
         let status = all.status.filter(|_| !self.status);
         UserPatch { status, password_hash: all.password_hash.filter(|_| !self.password), rules, ..all }
+    }
+
+    /// Keeps the groups with which the user's directory restricts it. A script may omit the field only because it knows
+    /// of no groups, and the directory would take their loss for an admin's decision.
+    pub(crate) fn fill_groups(&self, state: &State, username: &Username, spec: &mut UserSpec) {
+        if let Some(user) = state.user(username).filter(|_| self.groups) {
+            spec.groups = state.restricting_mapped_groups(user);
+        }
     }
 
     pub(crate) fn fill_rules(&self, rules: &mut Rules, stored: &Rules) {

@@ -267,7 +267,9 @@ impl Service {
 
     /// Warns that the removal of a user does not keep it out, if a directory checks its logins.
     fn warn_of_return(&self, state: &State, removed: &User) {
-        let Some(directory) = self.directories_for(Some(removed)).into_iter().next() else { return };
+        let Some(directory) = self.directories_for(Some(removed)).into_iter().find(|one| one.creates_users()) else {
+            return;
+        };
 
         let source = state.origin(&removed.username).and_then(|origin| state.source_directory(&origin.source));
         if source.is_none_or(|source| source.directory != directory.name()) {
@@ -322,9 +324,10 @@ fn replacement(
     state: &State,
     username: Username,
     expected_revision: Option<LogIndex>,
-    spec: UserSpec,
+    mut spec: UserSpec,
     omitted: &OmittedFields,
 ) -> UserChange {
+    omitted.fill_groups(state, &username, &mut spec);
     let omits_rules = state.feature_level() >= ACCOUNTS && (omitted.has_parts() || !omitted.names.is_empty());
     if !omitted.status && !omits_rules {
         return UserChange::Replace(ReplaceUser { username, expected_revision, spec, keep_password: omitted.password });

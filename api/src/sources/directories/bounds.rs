@@ -12,6 +12,8 @@ pub struct DirectoryBounds {
     pub name: String,
     /// Whether the directory's users become ordinary users at their first login.
     pub new_users_only: bool,
+    /// Whether the directory creates no user, and stores nothing but links.
+    pub credentials_only: bool,
     /// The source whose rows must be imported before the directory creates users.
     pub after_import: Option<Name>,
     /// Whether the directory is a hook, which names all groups of a user. A server's come from the section's mappings.

@@ -72,6 +72,31 @@ impl Round<'_> {
         }
     }
 
+    /// Returns what to remember of an LDAP entry, and adds the user's imported keys to the entry's `keys`.
+    ///
+    /// Without that, an entry that never had a key would revoke the row's. A key that the entry has lost still goes.
+    pub(super) fn entry_credentials(&self, keys: &mut Vec<String>) -> HookCredentials {
+        if !self.has_links() {
+            return HookCredentials::default();
+        }
+        if self.answer.fields["public_keys"].is_null() {
+            let last = self.user.and_then(|user| self.state.last_answer(user)).map(|row| row.credentials.clone());
+            return last.unwrap_or(HookCredentials { keys: Some(Vec::new()), has_password: false });
+        }
+
+        let listed = BTreeSet::from_iter(keys.iter().filter_map(|line| KeyFingerprint::of(line)));
+        if let Some(user) = self.user {
+            let is_listed = |line: &str| KeyFingerprint::of(line).is_some_and(|key| listed.contains(&key));
+            let mut all = self.state.imported_keys(user);
+            all.retain(|line| is_listed(line) || !self.state.is_listed_key(user, line));
+
+            keys.retain(|line| all.iter().all(|other| KeyFingerprint::of(other) != KeyFingerprint::of(line)));
+            all.append(keys);
+            *keys = all;
+        }
+        HookCredentials { keys: Some(Vec::from_iter(listed)), has_password: false }
+    }
+
     /// Returns why the credential is not that of `user`, or `None` if it is.
     pub(super) async fn credential_refusal(&self, user: &User) -> Result<Option<String>, ApiError> {
         let question = self.question;

@@ -24,7 +24,7 @@ pub(super) enum Identity {
 
 /// `asked` is the name that the directory was asked about.
 pub(super) fn of(state: &State, directory: &str, asked: &str, answer: &Answer) -> Identity {
-    let username = match answer.entry.as_ref().map(|entry| of_entry(state, directory, entry)) {
+    let username = match answer.entry.as_ref().map(|entry| of_entry(state, directory, asked, entry)) {
         Some(Err(why)) => return Identity::Conflict(why),
         Some(Ok(Some(username))) => username,
         Some(Ok(None)) | None => &answer.username,
@@ -45,19 +45,42 @@ pub(super) fn of(state: &State, directory: &str, asked: &str, answer: &Answer) -
 }
 
 /// Returns the name that an entry owns. An entry without a link gets the record that has any of its names.
-fn of_entry<'a>(state: &'a State, directory: &str, entry: &Entry) -> Result<Option<&'a Username>, String> {
+fn of_entry<'a>(state: &'a State, directory: &str, asked: &str, entry: &Entry) -> Result<Option<&'a Username>, String> {
     if let Some(username) = state.linked_name(directory, &entry.id) {
         return Ok(Some(username));
     }
     let spellings = |name| state.users_spelled(&name::cases(name)).into_iter().chain(state.user(name));
     let own = entry.names.iter().flat_map(spellings).filter(|user| user.rules.checked_by == directory);
     match Vec::from_iter(BTreeSet::from_iter(own.map(|user| &user.username)))[..] {
-        [] => Ok(None),
+        [] => of_alias(state, directory, asked, entry),
         [one] if state.user(one).is_some_and(|user| is_newer(state, entry, user)) => Err(another_entry(one)),
         [one] => Ok(Some(one)),
         [one, other, ..] => {
             Err(format!("has one entry for the users {one} and {other}: choose with `flotilla directory link`"))
         }
+    }
+}
+
+/// Returns the record that has another name of the entry, such as its mail address. A new user would escape that
+/// record's restrictions.
+fn of_alias<'a>(state: &'a State, directory: &str, asked: &str, entry: &Entry) -> Result<Option<&'a Username>, String> {
+    let own = |typed: &str| name::find_login_user(state, typed).filter(|user| user.rules.checked_by == directory);
+    if let Some(user) = own(asked) {
+        return if is_newer(state, entry, user) {
+            Err(another_entry(&user.username))
+        } else {
+            Ok(Some(&user.username))
+        };
+    }
+
+    // Only a search for the alias shows that no other entry has it too, so this login must not claim the record.
+    let spelled = entry.aliases.iter().flat_map(|alias| state.users_spelled(&name::cases(alias)));
+    let mut unlinked = spelled.filter(|user| state.linked_entry(directory, &user.username).is_none());
+    match unlinked.find(|user| user.rules.checked_by == directory) {
+        Some(user) => {
+            Err(format!("has an entry that may be the user {}, who must log in under that name", user.username))
+        }
+        None => Ok(None),
     }
 }
 

@@ -59,7 +59,10 @@ impl DirectoryLogins<'_> {
         answer: &Answer,
     ) -> Result<AnswerOutcome, ApiError> {
         for _ in 0..MAX_ROUNDS {
-            let state = self.service.state(false).await?;
+            let state = match question.planned {
+                Some(planned) => Arc::clone(planned),
+                None => self.service.state(false).await?,
+            };
             let answer = match identity::of(&state, &bounds.name, question.username, answer) {
                 Identity::Record(username) => Answer { username, ..answer.clone() },
                 Identity::Perhaps(user) => return Ok(AnswerOutcome::AskAbout(user)),
@@ -89,6 +92,9 @@ impl Round<'_> {
         if let Some(user) = self.user.filter(|user| user.rules.checked_by != self.bounds.name) {
             return self.of_foreign_user(user).await;
         }
+        if self.bounds.credentials_only {
+            return self.check_only().await;
+        }
         // A recheck must not bring back a user whom an admin has just removed.
         if self.question.recheck.is_some() && self.user.is_none() {
             return Ok(self.bounds.refused("names a user who has no record"));
@@ -100,6 +106,11 @@ impl Round<'_> {
         }
         let Proposal { given, mapped, filesystem, sealed, credentials } = self.proposal().await?;
         let merged = self.user.map(|user| self.state.merge_answer(user, given.clone(), mapped.as_ref()));
+        if let Some((user, merged)) = self.user.zip(merged.as_ref())
+            && let Some(source) = self.state.owner_of(user)
+        {
+            return self.check_owned(user, source, sealed.is_some() || merged.spec != user.spec()).await;
+        }
         if let Some(field) = merged.as_ref().and_then(|merged| merged.unapplied.first()) {
             let why = format!(
                 "has revoked a right that an admin's edit retains ({field}): \
@@ -124,7 +135,7 @@ impl Round<'_> {
         self.bounds.check(self.service, held.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
         self.check_undecided_groups()?;
         if self.user.is_none() {
-            self.state.check_no_row_waits(&self.bounds.name, self.bounds.after_import.as_ref(), self.username())?;
+            self.check_no_row_waits()?;
         }
         if self.user.is_none_or(|user| user.home != unsaved.home)
             && let Some(other) = other_tenant(self.state, &unsaved.home, unsaved.role.as_ref())
@@ -159,8 +170,26 @@ impl Round<'_> {
             return None;
         }
 
-        let folded = name::folded(self.username().as_str());
-        self.state.source_of_deleted_row(&self.bounds.name, self.bounds.after_import.as_ref(), &folded)
+        let (directory, after_import) = (&self.bounds.name, self.bounds.after_import.as_ref());
+        let mut folded = self.all_names().map(|username| name::folded(username.as_str()));
+        folded.find_map(|folded| self.state.source_of_deleted_row(directory, after_import, &folded))
+    }
+
+    /// Fails if the directory must not create this user. A removed user may have had another of its names.
+    fn check_no_row_waits(&self) -> Result<(), ApiError> {
+        let imported = self.all_names().flat_map(|username| self.state.imported_names_spelled(&name::cases(username)));
+        let removed = imported.filter(|username| self.state.user(username).is_none());
+
+        for username in removed.chain([self.username().clone()]) {
+            self.state.check_no_row_waits(&self.bounds.name, self.bounds.after_import.as_ref(), &username)?;
+        }
+        Ok(())
+    }
+
+    /// Returns each name under which a table may know the user.
+    fn all_names(&self) -> impl Iterator<Item = &Username> {
+        let of_entry = self.answer.entry.iter().flat_map(|entry| entry.names.iter().chain(&entry.aliases));
+        of_entry.chain([self.username()])
     }
 
     /// Disables a refused user whose hook cannot be asked again, so that its sessions and certificates end. The status
@@ -186,7 +215,10 @@ impl Round<'_> {
         let filesystem = input.filesystem.clone();
         let WithSecret { record: mut given, sealed } = self.service.spec(self.username(), input).await?;
         given.password_hash = password_hash;
-        let credentials = self.hook_credentials(&mut given.public_keys);
+        let credentials = match self.answer.entry {
+            Some(_) => self.entry_credentials(&mut given.public_keys),
+            None => self.hook_credentials(&mut given.public_keys),
+        };
         let checked_by = if self.bounds.new_users_only { String::new() } else { self.bounds.name.clone() };
         given.rules.extend([Rule::CheckedBy(checked_by)]);
         let mapped = self.mapped_groups(&given)?;
@@ -240,6 +272,10 @@ impl Round<'_> {
     /// Returns whether the answer takes a right away. An invalid field may be a restriction, so it counts too.
     async fn may_revoke(&self) -> bool {
         let Some(user) = self.user else { return true };
+        if self.bounds.credentials_only {
+            return false;
+        }
+
         match self.proposal().await {
             Ok(proposal) => {
                 self.state.answer_revokes(user, proposal.given, proposal.mapped.as_ref(), WallTime(wall_ms()))
@@ -267,13 +303,13 @@ impl Round<'_> {
     }
 
     /// Returns whether the answer adds nothing to the user's link.
-    fn is_linked(&self) -> bool {
+    pub fn is_linked(&self) -> bool {
         let linked = self.state.linked_entry(&self.bounds.name, self.username());
         !self.has_links() || self.answer.entry_id().is_none_or(|id| id == linked.unwrap_or_default())
     }
 
     /// Fails if the user may be a member of a group that could restrict it. A group with only folders cannot.
-    fn check_undecided_groups(&self) -> Result<(), ApiError> {
+    pub fn check_undecided_groups(&self) -> Result<(), ApiError> {
         let may_restrict = |name: &str| {
             let group = name::record_name(name).ok().and_then(|name| self.state.record::<GroupSpec>(&name));
             group.is_some_and(|row| GroupSpec { virtual_folders: Vec::new(), ..row.spec.clone() }.has_settings())

@@ -93,6 +93,9 @@ impl Dumps<'_> {
         let mut notes = dump.fit(self.service, caller, &options).await.map_err(with_id)?;
         notes.extend(dump.check_sections().map_err(with_id)?);
         let dump = ValidatedDump::read(self.service, loading, dump).await.map_err(with_id)?;
+        if options.mode != LoadMode::Skip {
+            dump.check_owners(&self.service.local_state()).map_err(with_id)?;
+        }
         if options.mode != LoadMode::Skip
             && let Some(warning) = dump.kept_passwords(&self.service.local_state())
         {

@@ -113,6 +113,22 @@ impl ValidatedDump {
         Ok(())
     }
 
+    /// Refuses a change of a user whom an import owns. Apply would do so only after a part of the dump is written.
+    pub fn check_owners(&self, state: &State) -> Result<(), ApiError> {
+        for (at, (name, loaded, omitted)) in self.users.iter().enumerate() {
+            let Some(user) = state.user(name).filter(|user| state.owner_of(user).is_some()) else { continue };
+
+            let mut spec = user.spec();
+            omitted.patch(state, name, loaded.record.clone()).apply(&mut spec);
+            let checked = match loaded.sealed {
+                Some(_) => state.check_not_owned(user, "filesystem"),
+                None => state.check_owned_edit(user, &spec),
+            };
+            checked.map_err(|refusal| in_row("users", at, refusal.into()))?;
+        }
+        Ok(())
+    }
+
     fn check_served(&self, service: &Service) -> Result<(), ApiError> {
         let state = service.local_state();
         let groups = BTreeMap::from_iter(self.groups.iter().map(|(name, (spec, _))| (name, spec)));
@@ -211,7 +227,8 @@ async fn parse_users(
         }
         let omitted = body.omitted();
         let spec = service.spec(&name, body.try_into().map_err(of_row)?).await.map_err(of_row)?;
-        let omitted = OmittedFields { password: spec.record.password_hash.is_none() && !has_none, ..omitted };
+        let keeps_password = spec.record.password_hash.is_none() && !has_none && !service.revokes_as_sftpgo();
+        let omitted = OmittedFields { password: keeps_password, ..omitted };
         read.push((name, spec, omitted));
         loading.checked_one();
     }

@@ -49,7 +49,7 @@ impl Importer<'_> {
 }
 
 /// Decides whether importing `user` would create a user, change one, do nothing, or cause a conflict. Manual edits to
-/// the existing user are a conflict, unless `overwrite` is set.
+/// the existing user are a conflict, unless `overwrite` is set or the source owns the user.
 pub(crate) fn verdict(
     state: &State,
     source: &Name,
@@ -57,12 +57,22 @@ pub(crate) fn verdict(
     overwrite: bool,
 ) -> Result<Verdict, ApiError> {
     let standing = state.import_state(source, &user.username);
-    let wins =
-        (overwrite || is_adopted(state, source, &user.username)) && !matches!(standing, ImportState::OfSource(_));
+    let owned = state.user(&user.username).filter(|here| state.owner_of(here) == Some(source));
+    let replaces = overwrite || owned.is_some() || is_adopted(state, source, &user.username);
+    let wins = replaces && !matches!(standing, ImportState::OfSource(_));
+    if standing == ImportState::MadeByHand && !wins && state.owns_users(source) {
+        let why = match state.user(&user.username) {
+            Some(here) if state.may_take_over(source, here) => "a directory has created the user",
+            _ => "the user was made or taken over here, so its row revokes nothing",
+        };
+        return Ok(Verdict::Conflict(format!("{why}: `--overwrite NAME` replaces it")));
+    }
     if let Some(why) = standing.conflict("user").filter(|_| !wins) {
         return Ok(Verdict::Conflict(why));
     }
-    let mut difference = state.preview_import(user, WallTime(wall_ms()))?;
+
+    let is_in_step = standing == ImportState::InStep || owned.is_some_and(|here| state.has_row(here, &user.spec));
+    let mut difference = state.preview_import(source, user, WallTime(wall_ms()))?;
     if let Some(why) = tenant_conflict(state, source, user).filter(|_| !overwrite) {
         return Ok(Verdict::Conflict(why));
     }
@@ -80,16 +90,21 @@ pub(crate) fn verdict(
             Verdict::Conflict("a removed user of another role may have left files under this name".into())
         }
         None => case_conflict(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
-        Some(_) if difference.fields.is_empty() && standing == ImportState::InStep => Verdict::Unchanged,
+        Some(_) if difference.fields.is_empty() && is_in_step => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },
     })
 }
 
 /// Returns the conflict message for a row whose `field` shows that it has replaced the row of the user here.
-pub(crate) fn another_user_conflict(field: &str) -> String {
-    let if_same = if field == "role" { "give it the row's role here" } else { "run once with `--same-user NAME`" };
+pub(crate) fn another_user_conflict(field: &str, is_owned: bool) -> String {
+    let remove = if is_owned { "Run `user take-over NAME`, remove" } else { "Remove" };
+    let if_same = match field {
+        "role" if is_owned => "take it over, and run once with `--overwrite NAME`",
+        "role" => "give it the row's role here",
+        _ => "run once with `--same-user NAME`",
+    };
     format!(
-        "{field}: the source has a new user of this name. Remove the disabled user here, and run once with \
+        "{field}: the source has a new user of this name. {remove} the disabled user here, and run once with \
          `--overwrite NAME` to create the new one. If it is the same user, {if_same}"
     )
 }

@@ -13,6 +13,8 @@ use crate::service::nodes::vault::PasswordMarker;
 
 /// The number of ways to read one password.
 const MAX_READINGS: usize = 8;
+/// The directory of a source whose rows each name their own.
+pub const ANY_DIRECTORY: &str = "*";
 
 impl Importer<'_> {
     /// Adds to `response` what a user of the source loses by a row that is not imported.
@@ -82,7 +84,8 @@ pub(super) fn note_waiting_row(
     users.extend(state.user(&username));
     response.has_waiting_rows |= users.is_empty() && state.origin(&username).is_none();
 
-    for user in users.into_iter().filter(|user| !directory.is_empty() && user.rules.checked_by == directory) {
+    let is_meant = |checked_by: &str| !checked_by.is_empty() && [ANY_DIRECTORY, checked_by].contains(&directory);
+    for user in users.into_iter().filter(|user| is_meant(&user.rules.checked_by)) {
         if state.may_take_over(&round.source, user) && state.is_open_for_import(user) {
             response.to_disable.insert(user.username.to_string(), user.revision);
         }

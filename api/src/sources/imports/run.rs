@@ -209,7 +209,7 @@ impl Importer<'_> {
     }
 }
 
-const CHANGED: &str = "it was changed or deleted here";
+pub(super) const CHANGED: &str = "it was changed or deleted here";
 
 /// Prefers the step that every feature level has.
 fn staging_step(users: Vec<(ImportedUser, UserSecrets)>) -> RunStep {
@@ -244,12 +244,12 @@ fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
 
 /// Checks whether a planned import step can still be applied to the existing user that it changes. If not, returns the
 /// username and the reason.
-pub(crate) fn stale(state: &State, step: &RunStep) -> Option<(String, String)> {
+pub(crate) fn stale(state: &State, source: &Name, step: &RunStep) -> Option<(String, String)> {
     let (username, revision) = changed_by(step)?;
     let why = match step {
         _ if state.user(username).is_none_or(|user| user.revision != revision) => CHANGED.to_owned(),
         RunStep::Change { user, .. } | RunStep::ChangeWith { user, .. } => {
-            state.preview_import(user, WallTime(wall_ms())).err()?.to_string()
+            state.preview_import(source, user, WallTime(wall_ms())).err()?.to_string()
         }
         RunStep::Merge { user, .. } => state.preview_merge(user, WallTime(wall_ms())).err()?.to_string(),
         _ => return None,

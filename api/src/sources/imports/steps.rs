@@ -35,7 +35,9 @@ impl Importer<'_> {
             | Step::Follow
             | Step::NoteColumns
             | Step::NoteDirectory
-            | Step::NoteDeletedRows => Vec::new(),
+            | Step::NoteDeletedRows
+            | Step::OwnUsers
+            | Step::ReleaseUsers => Vec::new(),
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
             Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],

@@ -1,5 +1,6 @@
 //! Answers `JudgeRows`: what an import would do with each record and each user.
 
+use flotilla_model::command::ImportedUser;
 use flotilla_model::{Name, PasswordDigest, PlannedRound, State, Username, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Row;
@@ -7,6 +8,7 @@ use flotilla_proto::admin::v1::row_verdict::Kind;
 use serde_json::Value;
 
 use super::input::{bounded, plan_base};
+use super::ownership::edits_of;
 use super::revocations::{check_imported, note_waiting_row};
 use super::settle::settle_ascii;
 use super::{Importer, Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
@@ -18,11 +20,17 @@ use crate::service::records::preview::flaws_of_settings;
 impl Importer<'_> {
     pub(crate) async fn verdicts(
         &self,
-        state: State,
-        request: v1::JudgeRowsRequest,
+        mut state: State,
+        mut request: v1::JudgeRowsRequest,
     ) -> Result<v1::JudgeRowsResponse, ApiError> {
-        let base = plan_base(request.base)?;
+        let base = plan_base(request.base.take())?;
         let (marker, mut response) = (self.marker(&base)?, v1::JudgeRowsResponse::default());
+        if request.owns_users {
+            state.assume_owning(&base.source, WallTime(wall_ms()));
+        }
+
+        let tried_logins = request.tried_logins();
+        let mut logins = Vec::new();
         let mut round = PlannedRound::new(state, base.source, WallTime(wall_ms()));
         let tries_members = request.rows.is_empty() && request.credentials.is_empty();
         for record in bounded("records", request.records)? {
@@ -39,9 +47,22 @@ impl Importer<'_> {
         }
         for row in bounded("rows", request.rows)? {
             let verdict = self.row_verdict(&round, &marker, row, request.merges, request.ftp_ascii.as_deref()).await;
-            response.verdicts.push(verdict.unwrap_or_else(refused));
+            let (mut verdict, row) = verdict.map_or_else(|error| (refused(error), None), |(one, row)| (one, Some(row)));
+            if request.owns_users
+                && matches!(verdict.kind(), Kind::Change | Kind::Unchanged)
+                && let Some(row) = &row
+                && let Some(user) = round.trial.user(&row.username)
+            {
+                verdict.edits = Some(edits_of(&round.trial, user, Some(&row.spec)).unwrap_or_default());
+            }
+            if let Some(row) = row.filter(|row| !row.spec.rules.checked_by.is_empty()) {
+                logins.push((response.verdicts.len(), row));
+            }
+            response.verdicts.push(verdict);
             tokio::task::consume_budget().await;
         }
+        self.note_directories(&round, logins, tried_logins, &mut response).await;
+
         for row in bounded("credentials", request.credentials)? {
             note_waiting_row(&round, &row.username, &request.directory, &mut response);
             self.add_revocation(&round, &marker, row, &mut response).await;
@@ -98,11 +119,14 @@ impl Importer<'_> {
         mut row: Row,
         may_merge: bool,
         ftp_ascii: Option<&str>,
-    ) -> Result<v1::RowVerdict, ApiError> {
+    ) -> Result<(v1::RowVerdict, ImportedUser), ApiError> {
         let PlannedRound { trial: state, source, .. } = round;
+        let owns_users = state.owns_users(source);
+        let may_merge = may_merge && !owns_users;
+
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
         let takes_over = may_merge && !row.overwrite && is_taken_over(state, source, &json);
-        if !row.overwrite && !takes_over {
+        if !row.overwrite && !takes_over && !owns_users {
             self.refuse_new_exemption(state, &json)?;
         }
         let settled = self.settle_user(state, Some(source), &mut json);
@@ -116,8 +140,8 @@ impl Importer<'_> {
         let wanted = self.imported_user(&row.user_json, marked).await?;
         let username = &wanted.0.username;
         if let Some(field) = state.sign_of_another_user(source, &wanted.0, row.created_at) {
-            let reason = another_user_conflict(field);
-            return Ok(v1::RowVerdict { reason, is_another_user: true, ..of(Kind::Conflict) });
+            let reason = another_user_conflict(field, owns_users);
+            return Ok((v1::RowVerdict { reason, is_another_user: true, ..of(Kind::Conflict) }, wanted.0));
         }
 
         let is_adopted = is_adopted(state, source, username);
@@ -126,16 +150,25 @@ impl Importer<'_> {
             true => merge_verdict(state, source, &wanted)?,
             false => (verdict(state, source, &wanted, row.overwrite)?, None),
         };
-        let adopted = state.user(username).filter(|_| is_adopted);
+        let fields = if let Verdict::Change { difference, .. } = &verdict { &difference.fields[..] } else { &[] };
+        let fields_of_others = state.fields_of_others(source, &wanted.0, fields);
+
+        // The command keeps the stored hash if it fits the row's password. A new hash would end the user's sessions.
+        let is_stored_again = owns_users && fields.iter().any(|field| field == "password");
+        let adopted = state.user(username).filter(|_| is_adopted || is_stored_again);
         let mut notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
         notes.extend(note_on_directory(state, username, takes_over).filter(|_| merges));
+        if owns_users && state.setup(username).is_some_and(|setup| setup.needs_password) {
+            notes.push("a setup demands a new password, which it cannot set: run `user setup NAME --cancel`".into());
+        }
         notes.extend(flaws_of_settings(username, &wanted.0.spec, self.service.storage_folders()));
         if matches!(verdict, Verdict::Create | Verdict::Change { .. })
             && let Some(user) = round.planned_user(&wanted.0, merges)
         {
             notes.extend(self.service.reach_of_planned_user(state, user));
         }
-        Ok(v1::RowVerdict {
+        let message = v1::RowVerdict {
+            fields_of_others,
             check: check_imported(round, &wanted.0, merges),
             password_mark: wanted.0.password.map(Vec::from).unwrap_or_default(),
             adopted_hash: adopted.and_then(|user| user.password_hash.clone()).unwrap_or_default(),
@@ -143,7 +176,8 @@ impl Importer<'_> {
             takes_over,
             has_new_created_at: state.row_created_at(username) != row.created_at,
             ..self.verdict_message(verdict, &row.user_json, is_rewritten, notes)?
-        })
+        };
+        Ok((message, wanted.0))
     }
 
     /// `is_rewritten` says that `json` is not what the caller sent.

@@ -19,7 +19,7 @@ const KINDS: &str = "
     automation_stuck file_found clock_set_back
     transfer_usage_set retention_requested retention_finished retention_failed
     account_scanned account_marked account_removed scan_asked scan_given_up epoch_fenced
-    import_begun import_shown import_finished import_undone dump_loaded
+    import_begun import_shown import_finished import_undone import_owns_users import_released_users dump_loaded
     move_begun move_paused move_resumed move_cancelled move_failed move_switched move_ended
     cluster_initialised cluster_restored cluster_recovered node_added node_removed node_up node_down join_token_made
     transfer_asked drain_asked secret_changed storage_adopted marker_restored address_released removals_allowed";

@@ -8,7 +8,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value}
 use tower::BoxError;
 
 /// The fields that an older node may ignore, each with its message. Every other field that is set must be known.
-const DISPENSABLE: [(&str, &str); 12] = [
+const DISPENSABLE: [(&str, &str); 13] = [
     // The node then reads with a quorum.
     ("ListEventsRequest", "consistency"),
     ("ListHeldAddressesRequest", "consistency"),
@@ -23,6 +23,7 @@ const DISPENSABLE: [(&str, &str); 12] = [
     ("ListSessionsRequest", "with_activity"),
     ("ListImportedRequest", "added_by_index"),
     ("JudgeRowsRequest", "merges"),
+    ("JudgeRowsRequest", "tried_logins"),
     ("PutBanRequest", "add"),
 ];
 

@@ -1,7 +1,7 @@
 //! Applies an import plan in six steps:
 //!
-//! 1. Records: suspend the users who would keep a revoked right. Then store the roles, folders, groups and
-//!    address list entries.
+//! 1. Records: suspend the users who would keep a revoked right. Then make the source the owner of its users, if it is
+//!    to be that, and store the roles, folders, groups and address list entries.
 //! 2. Stage: create the new users, hidden.
 //! 3. Check: verify that the users to update have not changed since planning.
 //! 4. Show: make all new users visible at once.
@@ -19,7 +19,7 @@ use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
 
 use super::link::{RetryingClient, batch};
-use super::{directory, records, report, undo};
+use super::{directory, ownership, records, report, undo};
 use crate::failure::{CONFLICT, CliError};
 use crate::output::Output;
 use crate::progress::ProgressBar;
@@ -73,6 +73,11 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
         // Start no run, so that the previous one can still be undone.
         if follows != 0 {
             let mut last = v1::ImportSource { name: source.clone(), run: follows, ..Default::default() };
+            let misfits = ownership::begin(plan, link, &mut last).await?;
+            if !misfits.is_empty() {
+                return Err(outdated(&misfits));
+            }
+
             match send_notes(plan, link, &mut last).await {
                 // A later run has overtaken the plan, and has brought its own notes.
                 Err(error) if error.exit_code() == CONFLICT.into() => {}
@@ -80,7 +85,9 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
                 Ok(()) => directory::note(plan, link).await?,
             }
         }
-        return Ok(Output::done(format!("{source}: the plan changes nothing")));
+        let owns_users = plan.head.ownership.is_some() && follows != 0;
+        let changes = if owns_users { "no user; the source owns its users" } else { "nothing" };
+        return Ok(Output::done(format!("{source}: the plan changes {changes}")));
     }
     let base = Some(v1::PlanBase { cluster_id, source, follows, sealed_key });
     let begin = v1::BeginRunRequest { base, plan: plan.digest.into(), to_create };
@@ -151,21 +158,26 @@ pub(super) async fn finish_open_run(link: &mut RetryingClient, source: &str, pat
 }
 
 async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
-    for step in [Step::Records, Step::Stage, Step::Check] {
+    for step in [Step::OwnUsers, Step::Records, Step::Stage, Step::Check] {
         let misfits = match step {
+            Step::OwnUsers => ownership::begin(plan, link, run).await?,
             Step::Records => send_records(plan, link, run).await?,
             _ => send(plan, link, run, step).await?,
         };
         // In any other phase, a second process is applying the same plan and caused these changes.
         if !misfits.is_empty() && run.phase() == Phase::Staging {
             undo::run_until_undone(link, run, Step::Undo).await?;
-            let why = misfits.join("; ");
-            return Err(CliError::conflict(format!(
-                "users have changed since the plan was made ({why}). Nothing is imported: make a new plan"
-            )));
+            return Err(outdated(&misfits));
         }
     }
     link.advance(run, Step::Show, Vec::new()).await.map(drop)
+}
+
+fn outdated(misfits: &[String]) -> CliError {
+    let why = misfits.join("; ");
+    CliError::conflict(format!(
+        "users have changed since the plan was made ({why}). Nothing is imported: make a new plan"
+    ))
 }
 
 /// Sends the plan entries that `step` needs to the cluster, in batches. Returns up to [`MAX_NAMED_USERS`] users that

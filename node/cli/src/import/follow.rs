@@ -7,14 +7,12 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::import_source::Phase;
 use flotilla_sql_import::plan::{Plan, Verdict};
-use flotilla_sql_import::summary::Directory;
 
 use super::link::RetryingClient;
 use super::plan::Job;
 use super::{round, undo};
 use crate::Globals;
 use crate::failure::CliError;
-use crate::output::Output;
 
 /// The number of suspensions, refused rows, conflicts and notes that a round names.
 const MAX_NAMED: usize = 10;
@@ -61,6 +59,7 @@ async fn one_round(
         {
             skipped.push(format!("directory {} creates no user while a row has none", directory.name));
         }
+        skipped.extend(plan.summary.warnings.iter().map(|warning| format!("note: {warning}")));
         skipped.extend(notes(plan)?);
         anyhow::Ok(())
     };
@@ -91,26 +90,6 @@ fn notes(plan: &Plan) -> anyhow::Result<Vec<String>> {
         lines.push(format!("note: {left_out} more rows have notes"));
     }
     Ok(lines)
-}
-
-/// Ends the alerts about a source whose import was stopped on purpose.
-pub(super) async fn end(link: &mut RetryingClient, source: &str) -> Result<Output, CliError> {
-    if !link.sources().await?.iter().any(|run| run.name == source) {
-        return Err(CliError::not_found(format!("there is no source {source}: see `flotilla import list`")));
-    }
-
-    // This fails while a run is open, which holds the directory back too.
-    let request = v1::PreparePlanRequest { source: source.into() };
-    let prepared = link.call(async |mut node| node.prepare_plan(request.clone()).await).await?;
-
-    link.expect_rounds(source, None).await?;
-    link.record_round(source, None).await?;
-
-    // An older node holds no directory back.
-    if prepared.holds_directories {
-        link.note_directory(source, Some(&Directory::default())).await?;
-    }
-    Ok(Output::done(format!("{source}: no further round is expected; its users stay as they are")))
 }
 
 /// Ends an open run that has stood still since the last round saw it as `last`. It would block every new plan.

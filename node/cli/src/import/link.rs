@@ -67,13 +67,12 @@ impl RetryingClient {
         }
     }
 
-    /// Visits the enabled users imported from `source`, and those that its directory had added by the log index.
+    /// Visits the enabled users of the source that `request` names.
     pub async fn each_enabled(
         &mut self,
-        (source, added_by_index): (&str, u64),
+        mut request: v1::ListImportedRequest,
         mut visit: impl FnMut(v1::list_imported_response::Imported) -> anyhow::Result<()>,
     ) -> Result<(), CliError> {
-        let mut request = v1::ListImportedRequest { source: source.into(), added_by_index, ..Default::default() };
         loop {
             let page = self.call(async |mut node| node.list_imported(request.clone()).await).await?;
             page.users.into_iter().try_for_each(&mut visit)?;

@@ -30,14 +30,13 @@ impl Tally {
 
 pub(super) async fn plan(
     link: &mut RetryingClient,
-    source: (&str, u64),
     seen: &RowIndex,
     revocations: &Revocations<'_>,
     options: &PlanOptions,
     mut add: impl FnMut(Entry) -> anyhow::Result<()>,
 ) -> Result<Tally, CliError> {
     let (mut all, mut going) = (0u64, revocations.in_doubt);
-    link.each_enabled(source, |user| {
+    link.each_enabled(revocations.request_for_enabled(), |user| {
         all += 1;
         if options.missing == MissingPolicy::Keep || seen.has(&user.username) {
             return Ok(());

@@ -104,9 +104,12 @@ pub struct MappingOptions {
     /// Fields, columns and settings to ignore, such as uid,gid or filters.file_patterns.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = MAPPING)]
     without: Vec<String>,
-    /// Unused columns that restrict no user. The import neither asks nor warns about them.
+    /// Unused columns and unknown fields that restrict no user. The import neither asks nor warns about them.
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',', help_heading = MAPPING)]
     harmless: Vec<String>,
+    /// Refuses a row in which one of these fields is empty, such as allowed_ip or home_dir.
+    #[arg(long, value_name = "FIELDS", value_delimiter = ',', help_heading = MAPPING)]
+    require: Vec<String>,
     /// The identity for S3 stores that have no keys. Without this option they are refused.
     #[arg(long, value_name = "IDENTITY", help_heading = MAPPING)]
     blank_keys: Option<BlankKeys>,
@@ -157,6 +160,12 @@ pub struct PlanOptions {
     /// Follows the source until stopped, with this pause between runs, such as 10s or 5m. Skips refused rows.
     #[arg(long, value_name = "TIME", value_parser = pause, requires = "apply", help_heading = RUN)]
     pub every: Option<Duration>,
+    /// Lets only this source change its users, until `import unfollow`. Admins can still disable them.
+    #[arg(long, help_heading = RUN)]
+    pub owns_users: bool,
+    /// Agrees that --owns-users drops the edits that its plan lists.
+    #[arg(long, requires = "owns_users", help_heading = RUN)]
+    pub drop_edits: bool,
     /// Skips refused rows. Without this option, they make the command exit with code 4.
     #[arg(long, help_heading = RUN)]
     pub skip_refused: bool,
@@ -203,6 +212,7 @@ impl MappingOptions {
             no_password_for_unknown: self.no_password_for_unknown,
             without: self.without.clone(),
             harmless: self.harmless.clone(),
+            required: self.require.clone(),
             salt_order: self.salt_order,
             web_access: self.web_access,
             homes: self.home.iter().cloned().collect(),

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use flotilla_model::DeletedRows;
 use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::judge_rows_request::Logins;
 use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::mapping::Mapping;
-use flotilla_sql_import::plan::{Plan, PlanHeader, Verdict, Writer, folder_of};
+use flotilla_sql_import::plan::{Ownership, Plan, PlanHeader, Verdict, Writer, folder_of};
 use flotilla_sql_import::row::{DELETED, Outcome, Row};
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
@@ -16,10 +17,12 @@ use flotilla_sql_import::{ClusterFacts, Layout, columns};
 use futures::{StreamExt, TryStreamExt};
 
 use super::deleted::AtSource;
+use super::directory_notes::DirectoryNotes;
 use super::doubts::Doubts;
 use super::link::{RetryingClient, batch};
 use super::missing;
 use super::options::PlanOptions;
+use super::ownership::DroppedEdits;
 use super::records::PlannedRecords;
 use super::revocations::Revocations;
 use super::secrets::MasterKey;
@@ -64,7 +67,12 @@ impl Job<'_> {
             return Err(CliError::conflict("--ftp-ascii needs this version on every node: finish the upgrade first"));
         }
 
-        let (base, as_of) = (prepared.base.unwrap_or_default(), (name, prepared.log_index));
+        let ownership = self.ownership(&prepared, scope)?;
+        let begins_to_own = ownership.is_some() && !prepared.owns_users;
+        let mut edits = if begins_to_own { DroppedEdits::fetch(link, name).await? } else { DroppedEdits::default() };
+        let mut directories = DirectoryNotes::new(self.tried_logins(scope));
+
+        let base = prepared.base.unwrap_or_default();
         let mut bar = ProgressBar::new(format!("plan of {name}"));
         let earlier = prepared.source_columns;
         let (survey, mut layout) = self.read(prepared.default_parent, &earlier, scope, &mut bar).await?;
@@ -85,13 +93,16 @@ impl Job<'_> {
             layout.hold.take(),
             Revocations::new(&base, &mapping, options, prepared.log_index, prepared.merges, prepared.revokes_rights),
         );
+        revocations.begins_to_own = begins_to_own;
+        revocations.holds_directories = prepared.holds_directories;
         if prepared.holds_directories {
             revocations.directory = mapping.directory().into();
         }
         let has_lost_column = !layout.lost_columns.is_empty();
         let columns = columns::to_record(&layout);
         let columns = (prepared.revokes_rights && columns != earlier).then_some(columns);
-        let (mut file, mut summary) = (self.create_file(&base, columns, scope)?, Summary::of(layout, seen.rows));
+        let (mut file, mut summary) =
+            (self.create_file(&base, columns, ownership, scope)?, Summary::of(layout, seen.rows));
         if !prepared.takes_records && !catalog.records.is_empty() {
             summary.notes.push("only users are imported until all nodes are upgraded".into());
         }
@@ -121,13 +132,22 @@ impl Job<'_> {
         let mut rows = rows.map(|row| row.map(|row| master_key.open_row(seen.check_conflicts(records.check(row)))));
         let mut needed = BTreeSet::new();
         while let Some(rows) = batch(&mut rows, |row| size(row, &records, &mut needed))? {
-            rows.iter().for_each(|row| trials.note(row));
+            for row in &rows {
+                trials.note(row);
+            }
             revocations.note_deleted_rows(link, deleted_names(&rows, &seen)).await?;
-            let known = records.take_needed(&mut needed);
+            let request = v1::JudgeRowsRequest {
+                base: Some(base.clone()),
+                records: records.take_needed(&mut needed),
+                ftp_ascii: ftp_ascii.clone(),
+                owns_users: begins_to_own,
+                ..Default::default()
+            };
             let mut checked =
-                fetch_verdicts(link, &base, known, rows, options, ftp_ascii.clone(), prepared.revokes_rights).await?;
+                fetch_verdicts(link, request, rows, options, prepared.revokes_rights, &mut directories).await?;
             for checked in &mut checked {
                 checked.count(&mut summary);
+                edits.compare(checked);
                 if checked.may_reach_more() {
                     seen.overlaps.annotate(&mut checked.0);
                 }
@@ -143,7 +163,9 @@ impl Job<'_> {
             let with_facts = async |mut checked: CheckedRow| anyhow::Ok((checked.take_facts(), checked.entry().await?));
             let mut entries = futures::stream::iter(checked).map(with_facts).buffered(cores);
             while let Some((facts, entry)) = entries.try_next().await? {
-                file.add(&revocations.overrule(link, entry, facts).await?, &mut summary)?;
+                let mut entry = revocations.overrule(link, entry, facts).await?;
+                edits.annotate(&mut entry);
+                file.add(&entry, &mut summary)?;
                 bar.count("judging", summary.counts.values().sum::<u64>().min(seen.rows), seen.rows, "rows");
             }
             revocations
@@ -171,13 +193,37 @@ impl Job<'_> {
                 || scope == Scope::Revocations;
             summary.note_directory(&revocations.directory, has_waiting_rows);
         }
-        let tally =
-            missing::plan(link, as_of, &seen, &revocations, options, |entry| file.add(&entry, &mut summary)).await?;
+        let tally = missing::plan(link, &seen, &revocations, options, |entry| file.add(&entry, &mut summary)).await?;
         for entry in revocations.suspensions.into_entries(&tally, scope) {
             file.add(&entry, &mut summary)?;
         }
+        for entry in edits.finish(&mut summary) {
+            file.add(&entry, &mut summary)?;
+        }
+        directories.finish(name, &mut summary);
         trials.finish(link, &mut summary).await?;
         Ok(file.finish(&summary)?)
+    }
+
+    /// Returns what the plan's header says if the source owns its users, or is to own them.
+    fn ownership(&self, prepared: &v1::PreparePlanResponse, scope: Scope) -> Result<Option<Ownership>, CliError> {
+        // A plan of only revocations also runs if the operator has not agreed to the loss of edits.
+        let is_asked = self.options.owns_users && scope == Scope::Everything;
+        if is_asked && !prepared.allows_owners {
+            return Err(CliError::conflict("--owns-users needs this version on every node: finish the upgrade first"));
+        }
+
+        let ownership = Ownership { planned_at: prepared.log_index, drop_edits: self.options.drop_edits };
+        Ok((is_asked || prepared.owns_users).then_some(ownership))
+    }
+
+    /// A round may run every few seconds, so it asks LDAP only about the rows that it writes.
+    fn tried_logins(&self, scope: Scope) -> Logins {
+        match scope {
+            Scope::Revocations => Logins::Unspecified,
+            Scope::Everything if self.options.apply => Logins::OfWrittenRows,
+            Scope::Everything => Logins::OfAllRows,
+        }
     }
 
     async fn read(
@@ -204,11 +250,12 @@ impl Job<'_> {
         &self,
         base: &v1::PlanBase,
         source_columns: Option<columns::Columns>,
+        ownership: Option<Ownership>,
         scope: Scope,
     ) -> anyhow::Result<Writer> {
         let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
         let skip_refused = self.options.skip_refused;
-        let head = PlanHeader { source, cluster_id, follows, sealed_key, skip_refused, source_columns };
+        let head = PlanHeader { source, cluster_id, follows, sealed_key, skip_refused, source_columns, ownership };
         Writer::create(&self.path_of(scope), &head)
     }
 }

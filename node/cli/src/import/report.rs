@@ -179,7 +179,11 @@ fn print_rows(plan: &Plan, verdicts: &[Verdict], format: Format) -> Result<()> {
 }
 
 pub(super) fn sources(sources: &[v1::ImportSource]) -> Output {
-    Output::many(SOURCE, sources.iter().map(source).collect())
+    let mut output = Output::many(SOURCE, sources.iter().map(source).collect());
+    for owner in sources.iter().filter(|source| source.owns_users) {
+        output = output.with_note(&format!("{} owns its users", owner.name));
+    }
+    output
 }
 
 /// Builds the output of `import apply` or `import undo`: the message `done` and the import's current state.
@@ -202,7 +206,7 @@ fn source(run: &v1::ImportSource) -> Value {
     json!({
         "source": run.name, "users": run.users, "open": !matches!(run.phase(), Phase::Done | Phase::Undone),
         "phase": phase.to_lowercase(), "failure": run.failure, "failing_since": run.failing_since,
-        "begun_at": run.begun_at, "suspended": run.suspended, "stopped": run.has_stopped,
+        "begun_at": run.begun_at, "suspended": run.suspended, "stopped": run.has_stopped, "owns_users": run.owns_users,
         "to_create": run.to_create, "created": run.created, "changed": run.changed, "undone": run.undone, "left": run.left,
     })
 }

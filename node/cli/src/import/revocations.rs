@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use flotilla_api::sources::imports::ANY_DIRECTORY;
 use flotilla_model::command::LostCredentials;
 use flotilla_proto::admin::v1;
 use flotilla_sql_import::catalog::Key;
@@ -57,8 +58,12 @@ pub(super) struct Revocations<'a> {
     /// The number of users who lose access because their row was replaced, or their status or password is unreadable.
     /// They count toward the `--disable-at-most` limit.
     pub in_doubt: u64,
+    /// Whether the cluster can keep a directory from creating users.
+    pub holds_directories: bool,
     /// The directory that checks the source's users, if the cluster can hold it back.
     pub directory: String,
+    /// Whether the plan makes the source the owner of its users.
+    pub begins_to_own: bool,
     /// Whether a row that is not imported has no user.
     pub has_waiting_rows: bool,
     /// The revisions of the users that the directory has created for such rows.
@@ -85,7 +90,9 @@ impl<'a> Revocations<'a> {
             enabled: None,
             pending: Vec::new(),
             in_doubt: 0,
+            holds_directories: false,
             directory: String::new(),
+            begins_to_own: false,
             has_waiting_rows: false,
             created_by_directory: BTreeMap::new(),
         }
@@ -173,7 +180,8 @@ impl<'a> Revocations<'a> {
                 base: Some(self.base.clone()),
                 credentials: rows.iter().map(|row| row.message.clone()).collect(),
                 records: records.take_needed(&mut needed),
-                directory: self.directory.clone(),
+                directory: self.directory_of_rows().into(),
+                owns_users: self.begins_to_own,
                 ..Default::default()
             };
             let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
@@ -198,7 +206,7 @@ impl<'a> Revocations<'a> {
 
     /// Finds the users that the directory has created under the names of rows that are marked as deleted.
     pub async fn note_deleted_rows(&mut self, link: &mut RetryingClient, names: Vec<String>) -> Result<(), CliError> {
-        if names.is_empty() || self.directory.is_empty() {
+        if names.is_empty() || self.directory_of_rows().is_empty() {
             return Ok(());
         }
 
@@ -206,7 +214,7 @@ impl<'a> Revocations<'a> {
         let request = v1::JudgeRowsRequest {
             base: Some(self.base.clone()),
             credentials: names.into_iter().map(row).collect(),
-            directory: self.directory.clone(),
+            directory: self.directory_of_rows().into(),
             ..Default::default()
         };
 
@@ -218,8 +226,9 @@ impl<'a> Revocations<'a> {
 
     /// Returns the entries that disable the users whom the directory has created for rows that are not imported.
     pub fn of_created_users(&mut self) -> Vec<Entry> {
-        let reason =
-            format!("directory {} has admitted it, and its row is not imported: check its history", self.directory);
+        let directory =
+            if self.directory.is_empty() { "a directory".into() } else { format!("directory {}", self.directory) };
+        let reason = format!("{directory} has admitted it, and its row is not imported: check its history");
 
         let mut entries = Vec::new();
         for (username, revision) in std::mem::take(&mut self.created_by_directory) {
@@ -229,10 +238,26 @@ impl<'a> Revocations<'a> {
         entries
     }
 
+    /// Returns the directory that may have created a user for a row. If a column names it, any directory may have.
+    fn directory_of_rows(&self) -> &str {
+        if self.holds_directories && self.mapping.names_column("checked_by") { ANY_DIRECTORY } else { &self.directory }
+    }
+
+    /// Asks for the source's users, and for those that its directory had added when the plan began.
+    pub fn request_for_enabled(&self) -> v1::ListImportedRequest {
+        v1::ListImportedRequest {
+            source: self.base.source.clone(),
+            added_by_index: self.log_index,
+            owns_users: self.begins_to_own,
+            ..Default::default()
+        }
+    }
+
     async fn take_enabled(&mut self, link: &mut RetryingClient, username: &str) -> Result<Option<u64>, CliError> {
         if self.enabled.is_none() {
+            let request = self.request_for_enabled();
             let enabled = self.enabled.insert(HashMap::new());
-            link.each_enabled((self.base.source.as_str(), self.log_index), |user| {
+            link.each_enabled(request, |user| {
                 enabled.insert(user.username, user.revision);
                 Ok(())
             })

@@ -6,7 +6,7 @@ use flotilla_sql_import::plan::{Plan, Verdict};
 
 use super::link::RetryingClient;
 use super::plan::{Job, Scope};
-use super::{apply, directory};
+use super::{apply, directory, ownership};
 use crate::failure::{CONFLICT, CliError};
 
 /// Runs a round, and returns the lines that tell its result. `show` gets the plan before it is applied.
@@ -44,6 +44,7 @@ async fn everything(
     }
     let plan = job.plan(link, Scope::Everything).await?;
     show(&plan)?;
+    ownership::check_consent(&plan, false)?;
     let done = apply::run(&plan, link, job.options.every.is_some()).await?;
     Ok(apply::check_held(&plan, done).map(|done| done.notes))
 }

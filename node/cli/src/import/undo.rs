@@ -24,7 +24,8 @@ pub(super) async fn run(link: &mut RetryingClient, source: &str, all: bool) -> R
     run_until_undone(link, &mut run, if all { Step::UndoAll } else { Step::Undo }).await?;
     link.report_round(source, None).await;
     let done = format!(
-        "{} {noun} deleted or put back, {} left as they are because of changes by hand; no file was touched",
+        "{} {noun} deleted or put back, {} left as they are because of changes by hand or by a directory; \
+         no file was touched",
         run.undone, run.left
     );
     Ok(report::run(link, &run, &done))

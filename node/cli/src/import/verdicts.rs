@@ -9,6 +9,7 @@ use flotilla_sql_import::row::{Credentials, Outcome, Password, Rights, Row, User
 use flotilla_sql_import::summary::Summary;
 use serde_json::value::RawValue;
 
+use super::directory_notes::DirectoryNotes;
 use super::link::RetryingClient;
 use super::options::PlanOptions;
 use super::revocations::RowFacts;
@@ -22,14 +23,14 @@ pub(super) fn user_of(row: &Row) -> Option<&User> {
 /// could not be converted to a user.
 pub(super) struct CheckedRow(pub Row, v1::RowVerdict);
 
+/// Asks about one batch. `request` has all but its rows.
 pub(super) async fn fetch_verdicts(
     link: &mut RetryingClient,
-    base: &v1::PlanBase,
-    records: Vec<v1::ImportRecord>,
+    request: v1::JudgeRowsRequest,
     rows: Vec<Row>,
     options: &PlanOptions,
-    ftp_ascii: Option<String>,
     records_dates: bool,
+    directories: &mut DirectoryNotes,
 ) -> Result<Vec<CheckedRow>, CliError> {
     let to_request = |row: &Row| {
         let user = user_of(row)?;
@@ -42,15 +43,15 @@ pub(super) async fn fetch_verdicts(
         })
     };
     let request = v1::JudgeRowsRequest {
-        base: Some(base.clone()),
-        records,
         rows: rows.iter().filter_map(to_request).collect(),
         merges: true,
-        credentials: Vec::new(),
-        ftp_ascii,
-        directory: String::new(),
+        tried_logins: directories.tried_logins.into(),
+        ..request
     };
-    let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
+    let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
+    directories.take(&answer);
+
+    let mut verdicts = answer.verdicts.into_iter();
     let checked = |row: Row| {
         let node_verdict = user_of(&row).and_then(|_| verdicts.next());
         CheckedRow(row, node_verdict.unwrap_or_default())
@@ -59,6 +60,11 @@ pub(super) async fn fetch_verdicts(
 }
 
 impl CheckedRow {
+    /// Returns the edits that the row drops, if its source begins to own the user.
+    pub fn dropped_edits(&self) -> Option<&v1::list_imported_response::Edits> {
+        self.1.edits.as_ref()
+    }
+
     fn has_new_password(&self) -> bool {
         self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
     }
@@ -75,7 +81,8 @@ impl CheckedRow {
     /// `status` is exempt, because a user who reappears in the source is re-enabled even if there is no status column.
     /// [`flotilla_sql_import::columns`] finds the loss of such a column.
     pub fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
-        let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
+        let is_of_row = |field: &String| !self.1.fields_of_others.contains(field);
+        let is_lost = |field: &&String| *field != "status" && is_of_row(field) && !mapping.covers(field);
         let is_replaced = options.overwrites(&self.0.username) || self.1.takes_over;
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !is_replaced) else {
             return Ok(());

@@ -73,6 +73,12 @@ fn record(user: &v1::User, values: &v1::User) -> Value {
     if !user.pending_setup.is_empty() {
         value["pending_setup"] = json!(user.pending_setup);
     }
+    if !user.owner.is_empty() {
+        value["owned_by_import"] = json!(user.owner);
+    }
+    if !user.disabled_by.is_empty() {
+        value["disabled_by"] = json!(user.disabled_by);
+    }
     if !user.lockout.is_empty() {
         value["lockout"] = json!(user.lockout);
     }

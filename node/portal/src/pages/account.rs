@@ -20,8 +20,9 @@ const SCOPES: [(&str, &str); 3] =
 /// The present password and code.
 type Proof = (Secret, Option<Secret>);
 
-fn may_change(user: &User, right: PortalRight) -> bool {
-    user.rules.portal_allows(right) && (right == PortalRight::Codes || user.rules.checked_by.is_empty())
+fn may_change(call: &Call, user: &User, right: PortalRight) -> bool {
+    let has_own_credentials = user.rules.checked_by.is_empty() && call.core().state().owner_of(user).is_none();
+    user.rules.portal_allows(right) && (right == PortalRight::Codes || has_own_credentials)
 }
 
 fn is_enrolled(call: &Call, user: &User) -> bool {
@@ -40,7 +41,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
     let (user, is_enrolled) = (&holder.user, is_enrolled(call, &holder.user));
     let button = |right, action: &str, label| {
         html! {
-            @if may_change(user, right) { a.button.slim href={ "?do=" (action) } { (label) } }
+            @if may_change(call, user, right) { a.button.slim href={ "?do=" (action) } { (label) } }
         }
     };
     let keys = html! {
@@ -60,7 +61,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
             p.pad.soft { "You have no key. With one, your SFTP client needs no password." }
         }
     };
-    let password = if may_change(user, PortalRight::Password) {
+    let password = if may_change(call, user, PortalRight::Password) {
         "A change ends all your logins by password."
     } else {
         "It cannot be changed here."

@@ -66,6 +66,8 @@ pub struct LoginProgress {
     /// Whether a directory has accepted an offer, so that the signature which follows is no guess.
     pub(crate) is_invited: AtomicBool,
     pub(crate) has_directory_failed: AtomicBool,
+    /// Why a directory's answer cannot be stored. Operators get this in place of the client's "try again later".
+    pub(crate) lasting_failure: Mutex<Option<String>>,
     /// Whether the last password was right, but came at the wrong time or without TLS.
     pub(crate) has_right_password: AtomicBool,
     handshake: Mutex<Option<Handshake>>,

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use flotilla_auth::name;
+use flotilla_model::State;
 use parking_lot::Mutex;
 
 use crate::credentials::directory::{Directory, Finding, MonitoredDirectory, Question};
@@ -19,7 +20,17 @@ impl Core {
 
     /// Asks a directory about a name, as a login from the node's own address would. The directory's health stays.
     pub async fn look_up(&self, directory: &dyn Directory, username: &str) -> Option<Finding> {
-        let state = self.services.cluster.state();
+        self.look_up_in(None, directory, username).await
+    }
+
+    /// Like [`Self::look_up`]. `planned` takes the place of the cluster's state.
+    pub async fn look_up_in(
+        &self,
+        planned: Option<&Arc<State>>,
+        directory: &dyn Directory,
+        username: &str,
+    ) -> Option<Finding> {
+        let state = planned.cloned().unwrap_or_else(|| self.services.cluster.state());
         let question = Question {
             username,
             credential: &Credential::System,
@@ -29,6 +40,7 @@ impl Core {
             is_verified: false,
             may_be_certificate: false,
             is_trial: true,
+            planned,
             recheck: None,
             verifier: &self.verifier,
         };

@@ -84,6 +84,7 @@ impl Core {
             is_verified: true,
             may_be_certificate: false,
             is_trial: false,
+            planned: None,
             recheck: Some(Recheck { entry: entry.as_deref(), by_password: client.by_password }),
             verifier: &self.verifier,
         };

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use flotilla_auth::Verifier;
 use flotilla_cluster::report::HookFailure;
 use flotilla_cluster::{Clock, SystemClock};
-use flotilla_model::{User, UserSpec, Username};
+use flotilla_model::{Name, State, User, UserSpec, Username};
 use flotilla_vfs::Storage;
 use parking_lot::Mutex;
 
@@ -31,6 +31,14 @@ pub trait Directory: Send + Sync {
     /// Returns whether the directory decides about passwords, so that a stored one never counts.
     fn replaces_passwords(&self) -> bool {
         false
+    }
+    /// Returns whether a login under a name without a record can create a user.
+    fn creates_users(&self) -> bool {
+        true
+    }
+    /// Returns the groups that the directory gives to some of its users, and not to others.
+    fn mapped_groups(&self) -> &[Name] {
+        &[]
     }
     fn recheck_policy(&self) -> RecheckPolicy {
         RecheckPolicy::default()
@@ -56,6 +64,8 @@ pub struct Question<'a> {
     pub may_be_certificate: bool,
     /// Whether an admin asks what a right credential would lead to. Nothing is stored then.
     pub is_trial: bool,
+    /// For the trial of an import's plan: the state that the import would leave.
+    pub planned: Option<&'a Arc<State>>,
     /// Set if the user has logged in earlier, and the directory is asked again without a credential.
     pub recheck: Option<Recheck<'a>>,
     pub verifier: &'a Verifier,
@@ -67,6 +77,10 @@ pub struct Finding {
     pub entry: Option<String>,
     /// Whether the directory has answered that it has no user of this name.
     pub is_unknown: bool,
+    /// Whether the directory has given no answer at all.
+    pub is_outage: bool,
+    /// Says that the directory's primary group is not the user's, if that is so.
+    pub demotion: Option<String>,
     /// What the directory has said, and what was doubtful or left out. Each is a sentence.
     pub notes: Vec<String>,
     /// The error is the reason why no login can be decided.
@@ -97,13 +111,15 @@ pub struct StoreUser {
 pub struct LoginUnavailable {
     pub for_client: String,
     pub for_operator: String,
+    /// The cause for the list of refused logins, if a later attempt would fail in the same way.
+    pub lasting_cause: Option<String>,
     /// Whether a password would fail in the same way, so that the client need not go on after a key.
     pub is_outage: bool,
 }
 
 impl From<String> for LoginUnavailable {
     fn from(reason: String) -> Self {
-        LoginUnavailable { for_client: reason.clone(), for_operator: reason, is_outage: false }
+        LoginUnavailable { for_client: reason.clone(), for_operator: reason, lasting_cause: None, is_outage: false }
     }
 }
 

@@ -217,7 +217,8 @@ pub(super) fn record(login: &Login<'_>, decision: &Decision) {
             "rejected"
         }
         Decision::Unavailable(why) => {
-            refused(login, &RefusalCause::Unavailable.because(why.clone()));
+            let explanation = login.connection.login.lasting_failure.lock().take();
+            refused(login, &RefusalReason { explanation, ..RefusalCause::Unavailable.because(why.clone()) });
             "unavailable"
         }
     };

@@ -12,7 +12,7 @@ use crate::connection::Protocol;
 use crate::credentials::directory::{DirectoryVerdict, LoginUnavailable, MonitoredDirectory, Question, StoreUser};
 use crate::login::Credential;
 use crate::login::filters;
-use crate::login_monitor::RefusalCause;
+use crate::login_monitor::{RefusalCause, RefusalReason};
 
 impl Login<'_> {
     /// Asks the user's directory, or each directory if the name has no record. `verdict` is that of the stored record.
@@ -44,6 +44,7 @@ impl Login<'_> {
             may_be_certificate: (self.is_offer() || matches!(self.credential, Credential::Certificate(_)))
                 && self.core.services.cluster.state().ssh_authorities().next().is_some(),
             is_trial: false,
+            planned: None,
             recheck: None,
             verifier: &self.core.verifier,
         };
@@ -96,8 +97,11 @@ impl Login<'_> {
     fn failed(&self, failure: LoginUnavailable) -> LoginVerdict {
         // The client can go on to its password, which a hook that fails on keys may well accept.
         if self.is_offer() && !failure.is_outage {
-            return LoginVerdict::Rejected(RefusalCause::Unavailable.because(failure.for_client));
+            let reason = RefusalCause::Unavailable.because(failure.for_client);
+            return LoginVerdict::Rejected(RefusalReason { explanation: failure.lasting_cause, ..reason });
         }
+
+        *self.connection.login.lasting_failure.lock() = failure.lasting_cause;
         self.connection.login.has_directory_failed.store(true, Ordering::Relaxed);
         LoginVerdict::Unavailable(failure.for_client)
     }

@@ -52,7 +52,7 @@ impl LoginForbidden {
                     return Source::User.refuses(format!("{self}, because it is {why}"));
                 }
                 Some(why) => return Source::User.refuses(format!("{self}, because its groups do not fit it: {why}")),
-                None => Source::User,
+                None => return Source::User.refuses(format!("{self} by {}", state.disabled_by(user).join(" and "))),
             },
             LoginForbidden::Expired(_) => source(&|spec| spec.expiration_date != 0),
             LoginForbidden::AccessTime(_) => source(&|spec| !spec.rules.access_times.is_empty()),

@@ -87,7 +87,7 @@ async fn a_key_that_is_merely_offered_is_no_failed_login_and_leaving_after_nothi
     let left = [
         ("demo", &other, "no_key_taken", offered),
         ("demo", &key, "no_key_taken", "the client offered a key of the user's and gave no valid signature by it"),
-        ("off", &key, "disabled", "user is disabled"),
+        ("off", &key, "disabled", "user is disabled by an admin"),
         ("nobody", &key, "unknown_user", "user does not exist"),
     ];
     for (user, last, cause, reason) in left {

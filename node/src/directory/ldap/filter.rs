@@ -19,6 +19,11 @@ pub fn of_entry(filter: &str, attributes: &[&str], value: &str) -> String {
     format!("(&{}(|{choices}))", under_any_name(filter))
 }
 
+/// Returns the attributes that `filter` compares with the whole login name.
+pub fn name_attributes(filter: &str) -> impl Iterator<Item = &str> {
+    filter.split(['(', ')']).filter_map(|item| item.strip_suffix(NAME)?.strip_suffix('='))
+}
+
 fn under_any_name(filter: &str) -> String {
     let enclosed = if filter.starts_with('(') { filter.to_owned() } else { format!("({filter})") };
 
@@ -47,6 +52,12 @@ mod tests {
         assert_eq!(under_any_name("uid=%username%"), "(uid=*)");
         assert_eq!(under_any_name("(&(mail=%username%@a.org)(!(l=x)))"), "(&(mail=*@a.org)(!(l=x)))");
         assert_eq!(under_any_name("(&(uid:caseExactMatch:=%username%)(l=x))"), "(&(objectClass=*)(l=x))");
+    }
+
+    #[test]
+    fn only_an_attribute_that_holds_the_whole_name_is_an_alias() {
+        let filter = "(&(|(mail=%username%)(uid=%username%)(upn=%username%@a.org)(cn=x%username%))(l=x))";
+        assert_eq!(Vec::from_iter(name_attributes(filter)), ["mail", "uid"]);
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl Handler {
 /// Converts a certificate whose signatures russh has verified. russh has passed its key as an offer before.
 pub(super) fn usable_certificate(certificate: &keys::Certificate) -> Option<Credential> {
     let ours = Certificate {
+        line: certificate.to_openssh().ok()?.trim_end().to_owned(),
         key: convert(&keys::PublicKey::new(certificate.public_key().clone(), ""))?,
         authority: convert(&keys::PublicKey::new(certificate.signature_key().clone(), ""))?,
         is_signed_with_sha1: certificate.signature().algorithm() == SHA1,

@@ -50,6 +50,7 @@ fn authorize_and_apply(scope: &mut Scope<'_>, command: &TenantChange, inspection
         }
         UserChange::Delete(delete) => {
             let user = user_of_role(scope, role, &delete.username)?;
+            scope.state.check_not_owned(&user, "username")?;
             super::status::check_tenant_may_open(scope.state, &user)?;
             tenancy::check_removal(scope.state, &user, scope.wall)?;
             delete_user::apply(scope, delete)
@@ -71,6 +72,8 @@ fn may_change(
     spec: &UserSpec,
     inspection: HomeInspection,
 ) -> Result<(), Refusal> {
+    // A replacement may lack the hash that it keeps, so the command itself compares the passwords.
+    scope.state.check_owned_edit(user, &UserSpec { password_hash: user.password_hash.clone(), ..spec.clone() })?;
     check_role_unchanged(role, spec.role.as_ref())?;
     check_nothing_granted(scope, Some(user), spec)?;
     if spec.status == Status::Enabled {

@@ -5,6 +5,12 @@ use crate::command::DeleteUser;
 use crate::event::EventKind;
 use crate::{CommandOutput, CutReason, Effect, Reply, User};
 
+pub(super) fn for_admin(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
+    let user = change_user::expect(scope, &command.username, command.expected_revision)?;
+    scope.state.check_not_owned(&user, "username")?;
+    apply(scope, command)
+}
+
 pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     let user = change_user::expect(scope, &command.username, command.expected_revision)?;
     let username = user.username.clone();

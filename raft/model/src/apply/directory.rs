@@ -1,16 +1,20 @@
 //! Stores a directory's answer about a user, and hands edited fields back to the directory.
 
+mod leftovers;
 mod link;
+mod reset;
 
+pub use self::leftovers::Leftovers;
+pub(super) use self::leftovers::settle as settle_leftovers;
+pub use self::reset::ResetValues;
 use super::{Scope, change_user, create_user, filesystem, import, replace_user, status, tenancy, validate};
 use crate::command::{
     CreateUser, DirectoryAnswer, DirectoryCommand, IdentifiedAnswer, ReplaceUser, UserChange, WithFilesystem,
 };
-use crate::event::EventKind;
 use crate::level::{IMPORT_REVOCATIONS, SEPARATE_SOURCES};
 use crate::{
     CommandOutput, DirectoryShare, DirectoryUser, HookCredentials, LogIndex, MappedGroups, MemberOf, Name, Party,
-    Refusal, Reply, Status, User, UserSpec, Username,
+    Refusal, Reply, UserSpec, Username,
 };
 
 /// The maximum length of a directory's name, of an entry's id and of a user's name in lowercase.
@@ -19,10 +23,11 @@ pub(super) const MAX_NAME: usize = 512;
 pub(super) fn apply(scope: &mut Scope<'_>, command: &DirectoryCommand) -> Reply {
     match command {
         DirectoryCommand::Answer(answer) => store(scope, answer, HookCredentials::default(), None),
-        DirectoryCommand::Reset(username) => reset(scope, username),
+        DirectoryCommand::Reset(username) => reset::apply(scope, username),
         DirectoryCommand::Identified(identified) => store_linked(scope, identified, None),
         DirectoryCommand::Mapped(identified, mapped) => store_linked(scope, identified, Some(mapped)),
         DirectoryCommand::Link(row) => link::replace(scope, row),
+        DirectoryCommand::Checked(row) => link::checked(scope, row),
         DirectoryCommand::NoteGroups(username, groups) => note_groups(scope, username, groups),
     }
 }
@@ -51,7 +56,7 @@ pub(super) fn bounds(command: &DirectoryCommand) -> Result<(), Refusal> {
             of_answer(&identified.answer)
                 .and(of_link(&identified.answer.directory, identified.entry.as_deref().unwrap_or_default()))
         }
-        DirectoryCommand::Link(row) => of_link(&row.directory, &row.entry),
+        DirectoryCommand::Link(row) | DirectoryCommand::Checked(row) => of_link(&row.directory, &row.entry),
     }
 }
 
@@ -109,6 +114,8 @@ fn update(
     if user.rules.checked_by != answer.directory {
         return Err(Refusal::UserExists { username: answer.username.clone() });
     }
+    scope.state.check_not_owned(&user, "answer")?;
+
     let merged = scope.state.merge_answer(&user, answer.spec.clone(), mapped);
     let closed = scope.state.closed_after_answer(&user, answer.spec.status);
     let sealed = answer.sealed.clone().filter(|_| merged.spec.home == answer.spec.home);
@@ -133,49 +140,12 @@ fn note_groups(scope: &mut Scope<'_>, username: &Username, groups: &[MemberOf]) 
         return Err(validate::invalid("directory_groups", format_args!("they need feature level {SEPARATE_SOURCES}")));
     }
     let user = change_user::expect(scope, username, None)?;
+    scope.state.check_not_owned(&user, "directory_groups")?;
 
     let has_created = scope.state.is_created_by_login(&user);
     let mapped = Some(MappedGroups { groups: groups.to_vec(), has_mappings: true });
     scope.put(DirectoryShare { username: username.clone(), has_created, mapped });
     Ok(CommandOutput::Revision(scope.index))
-}
-
-fn reset(scope: &mut Scope<'_>, username: &Username) -> Reply {
-    let user = change_user::expect(scope, username, None)?;
-    if user.rules.checked_by.is_empty() {
-        return Err(validate::invalid("username", "no directory checks this user"));
-    }
-    let edited = scope.state.edited_fields(&user);
-    if !edited.is_empty() {
-        let [before, after] = [edited, Vec::new()].map(|names| vec![("edited_fields", format!("{names:?}"))]);
-        let changes = scope.changes(Some(&before), Some(&after));
-        let event = EventKind::UserUpdated { username: username.clone(), changes };
-        scope.event_with(event, user.role.as_ref(), Vec::new());
-    }
-    if scope.state.feature_level() >= SEPARATE_SOURCES {
-        hand_over(scope, &user);
-    }
-    let credentials = scope.state.last_answer(&user).map(|row| row.credentials.clone()).unwrap_or_default();
-    remember(scope, username, &user.rules.checked_by, user.spec(), credentials)
-        .map(|()| CommandOutput::Revision(scope.index))
-}
-
-/// Lets the directory open the account and remove the groups, as far as those are not an import's.
-fn hand_over(scope: &mut Scope<'_>, user: &User) {
-    let closed = scope.state.closed_by(user);
-    if closed.status() == Status::Disabled {
-        let has_closed_row = scope.state.last_row(user).is_some_and(|row| row.status == Status::Disabled);
-        let by_import = if has_closed_row || closed.has(Party::Import) { Status::Disabled } else { Status::Enabled };
-
-        let by = crate::ClosedBy::default().after(Party::Import, by_import).after(Party::Directory, Status::Disabled);
-        status::set(scope, &user.username, by);
-    }
-
-    let has_created = scope.state.is_created_by_login(user);
-    let mapped = scope.state.mapped_groups_after_reset(user);
-    if mapped.is_some() || has_created.is_some() {
-        scope.put(DirectoryShare { username: user.username.clone(), has_created, mapped });
-    }
 }
 
 fn remember(

@@ -9,6 +9,10 @@ use crate::{CommandOutput, Reply, SealedSecret, User};
 
 pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &WithFilesystem) -> Reply {
     validate::sealed(sealed)?;
+    if let Some(user) = scope.state.user(change.username()).filter(|_| !matches!(change, UserChange::Create(_))) {
+        scope.state.check_not_owned(user, "filesystem")?;
+    }
+
     let done = match change {
         UserChange::Create(create) => create_user::apply(scope, create),
         UserChange::Update(update) => update_user::apply(scope, update),

@@ -11,10 +11,14 @@ mod answers;
 mod change;
 mod edits;
 mod groups;
+mod handover;
 mod identity;
+mod lifted;
 mod memberships;
 mod merge;
 mod narrower;
+mod owned_rows;
+mod ownership;
 mod placement;
 mod preview;
 mod record;
@@ -32,8 +36,12 @@ use std::collections::BTreeMap;
 
 pub(super) use self::edits::before_edit;
 pub(super) use self::groups::before_group_change;
+pub use self::handover::Handover;
 pub(super) use self::identity::forget_row;
 pub use self::merge::MergePreview;
+pub(super) use self::merge::has_key;
+pub use self::owned_rows::DroppedEdits;
+pub(super) use self::ownership::{edit_owned, forget_answers, take_over};
 pub use self::preview::Difference;
 pub(super) use self::round::narrowed;
 pub use self::round::{PlannedRound, Unapplied};
@@ -42,7 +50,7 @@ pub(super) use self::suspension::user_enabled;
 use super::{Scope, put_secret, validate};
 use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};
 use crate::event::{EventKind, RunTransition};
-use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
+use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS, SINGLE_OWNERS};
 use crate::{
     CommandOutput, FollowedSource, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply, RunCounts, SealedSecret,
     Source, SourceColumns,
@@ -98,6 +106,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     scope.beside_budget(|scope| scope.remove::<SourceColumns>(&name));
     scope.beside_budget(|scope| scope.remove::<crate::SourceDirectory>(&name));
     scope.beside_budget(|scope| scope.remove::<crate::DeletedRows>(&name));
+    scope.beside_budget(|scope| scope.remove::<crate::OwningSource>(&name));
     Ok(())
 }
 
@@ -108,12 +117,16 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     if command.step.needs_revocations() && scope.state.feature_level() < IMPORT_REVOCATIONS {
         return Err(validate::invalid("step", format_args!("it needs feature level {IMPORT_REVOCATIONS}")));
     }
+    if command.step.changes_owner() && scope.state.feature_level() < SINGLE_OWNERS {
+        return Err(validate::invalid("step", format_args!("it needs feature level {SINGLE_OWNERS}")));
+    }
     let overtaken = || ImportRefusal::Overtaken { name: command.source.clone() };
     let is_meant = |row: &Source| {
         let run = if command.step.is_note() { row.effective_run() } else { row.run };
         run == command.run
             || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. })
             || command.step.is_for_directory()
+            || command.step.changes_owner()
     };
     let row = scope.get::<Source>(&command.source).filter(|row| is_meant(row)).ok_or_else(overtaken)?;
     let source = Source::clone(&row);
@@ -128,6 +141,8 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         (_, RunStep::NoteDeletedRows { directory, names }) => {
             waiting::note_deleted(scope, source.name, directory, names)
         }
+        (_, RunStep::OwnUsers(owns)) => Ok(ownership::set(scope, &source, *owns)),
+        (_, RunStep::HandOverGroups { username, groups }) => handover::apply(scope, &source.name, username, groups),
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
         (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),
         (Phase::Staging, RunStep::Stage(users)) => {

@@ -11,5 +11,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &ReplaceUser) -> Reply {
     if spec.password_hash.is_none() && command.keep_password {
         spec.password_hash.clone_from(&before.password_hash);
     }
+
+    if scope.state.owner_of(&before).is_some() {
+        return super::import::edit_owned(scope, &before, spec, Some(command.spec.status));
+    }
     change_user::apply(scope, &before, spec)
 }

@@ -4,7 +4,7 @@ mod before_level_15;
 
 use super::tenancy::{Change, Writer};
 use super::{Scope, import, validate};
-use crate::level::SEPARATE_SOURCES;
+use crate::level::{NEUTRAL_ROLES, SEPARATE_SOURCES};
 use crate::record::tenancy::StatusLock;
 use crate::{ClosedBy, Closure, Party, Refusal, State, Status, User, UserPatch, Username};
 
@@ -19,10 +19,14 @@ pub(super) fn record(scope: &mut Scope<'_>, change: Change<'_>) {
 
     // An edit that only repeats the status says nothing about it. A new tenant must not open what it has not closed.
     let has_new_role = before.is_some_and(|user| user.role != spec.role);
+    let passes_to_writer = closed.has(Party::Tenant) || scope.state.feature_level() < NEUTRAL_ROLES;
     if spec.status == Status::Enabled {
         set(scope, username, ClosedBy::default());
-    } else if closed.status() == Status::Enabled || has_new_role {
+    } else if closed.status() == Status::Enabled || (has_new_role && passes_to_writer) {
         set(scope, username, closed.after(party(writer), Status::Disabled));
+    } else if has_new_role {
+        // The parties of a user who was disabled before level 15 are derived from its role, so they are stored now.
+        set(scope, username, closed);
     }
 }
 
@@ -104,7 +108,7 @@ fn disabled_by_admin(username: &Username) -> String {
     format!("an admin without a role has disabled {username}, and only such an admin can enable or remove it")
 }
 
-fn party(writer: Writer) -> Party {
+pub(super) fn party(writer: Writer) -> Party {
     match writer {
         Writer::Operator => Party::Admin,
         Writer::Tenant => Party::Tenant,

@@ -9,6 +9,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     let before = change_user::expect(scope, &command.username, command.expected_revision)?;
     let mut spec = before.spec();
     command.patch.clone().apply(&mut spec);
+    if scope.state.owner_of(&before).is_some() {
+        return super::import::edit_owned(scope, &before, spec, command.patch.status);
+    }
+
     let done = change_user::apply(scope, &before, spec)?;
     if command.patch.status == Some(Status::Disabled) {
         super::status::disabled_on_purpose(scope, &before, &command.patch);

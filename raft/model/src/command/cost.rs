@@ -65,6 +65,8 @@ impl Command {
             | Command::UpdateMembers(_)
             | Command::WithFilesystem(_)
             | Command::Directory(_)
+            | Command::TakeOverUser(_)
+            | Command::SettleLeftovers(_)
             | Command::Move(MoveCommand { step: MoveStep::Run(RunnerStep::Lock | RunnerStep::Switch(_)), .. })
             | Command::ReleaseHome(_)
             | Command::KillSession(_)

@@ -16,6 +16,16 @@ pub enum DirectoryCommand {
     Mapped(Box<IdentifiedAnswer>, MappedGroups),
     /// Records which groups a server gave to a user who was loaded from a dump.
     NoteGroups(Username, Vec<MemberOf>),
+    /// Links a user whose credential the directory has only checked. Unlike `Link`, it replaces no link.
+    Checked(DirectoryLink),
+}
+
+/// Ends a directory's say over the groups and keys that it gave to a user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettleLeftovers {
+    pub username: Username,
+    /// Whether the user keeps them as an admin's. Otherwise it loses them.
+    pub adopts: bool,
 }
 
 /// Creates a user, or updates the fields that no admin has edited.

@@ -127,6 +127,13 @@ pub enum RunStep {
         directory: String,
         names: BTreeSet<u64>,
     },
+    /// Says whether the source owns its users. It may come without a run.
+    OwnUsers(bool),
+    /// Lets the user's server remove these imported groups, as far as that is safe. It belongs to no run.
+    HandOverGroups {
+        username: Username,
+        groups: Vec<Name>,
+    },
 }
 
 /// A group as its source has it.
@@ -149,6 +156,11 @@ impl RunStep {
     /// Returns whether the step holds a directory back, which needs feature level `SEPARATE_SOURCES`.
     pub(crate) fn is_for_directory(&self) -> bool {
         matches!(self, RunStep::NoteDirectory { .. } | RunStep::NoteDeletedRows { .. })
+    }
+
+    /// Returns whether the step changes who decides about a user, which needs feature level `SINGLE_OWNERS`.
+    pub(crate) fn changes_owner(&self) -> bool {
+        matches!(self, RunStep::OwnUsers(_) | RunStep::HandOverGroups { .. })
     }
 
     pub(crate) fn is_note(&self) -> bool {

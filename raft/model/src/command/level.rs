@@ -13,6 +13,7 @@ type Need = Option<(u32, &'static str)>;
 const FTP_QUIRK: Need = Some((FTP_QUIRKS, "a setting for an FTP client"));
 const GUESTS_ANYWHERE: Need = Some((crate::level::GUIDED_PORTAL, "guests from any address"));
 const PORTAL: Need = Some((crate::level::PORTAL, "the portal"));
+const SINGLE_OWNER: Need = Some((crate::level::SINGLE_OWNERS, "a user with one owner"));
 const UPLOAD_MODE: Need = Some((crate::level::UPLOAD_MODES, "an upload mode"));
 
 impl Command {
@@ -58,6 +59,9 @@ impl Command {
             Command::AdvanceRun(advance) if advance.step.is_for_directory() => {
                 Some((crate::level::SEPARATE_SOURCES, "this step of an import"))
             }
+            Command::AdvanceRun(advance) if advance.step.changes_owner() => SINGLE_OWNER,
+            Command::Directory(super::DirectoryCommand::Checked(_)) => SINGLE_OWNER,
+            Command::TakeOverUser(_) | Command::SettleLeftovers(_) => SINGLE_OWNER,
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),
             Command::Login(_) => Some((crate::level::ACCOUNTS, "a one-time code or an SSH authority")),
             Command::Rules(_) => Some((crate::level::ACCOUNTS, "a transfer quota or retention")),

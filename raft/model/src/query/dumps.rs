@@ -63,6 +63,7 @@ impl State {
             source_columns: _,
             source_directories: _,
             deleted_rows: _,
+            owning_sources: _,
             // A dump has its groups. The rest belongs to `directory_users`.
             directory_shares: _,
             // `NEVER_DUMPED` names these.

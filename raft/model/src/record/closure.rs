@@ -70,6 +70,19 @@ impl State {
         }
     }
 
+    /// Names each party that has disabled a user, such as "an admin" or "the import crm".
+    pub fn disabled_by(&self, user: &User) -> Vec<String> {
+        let name = |party: &Party| match (party, self.origin(&user.username)) {
+            (Party::Admin, _) => "an admin".to_owned(),
+            (Party::Tenant, _) => "an admin of its role".to_owned(),
+            (Party::Import, Some(origin)) => format!("the import {}", origin.source),
+            (Party::Import, None) => "an import".to_owned(),
+            (Party::Directory, _) if user.rules.checked_by.is_empty() => "a directory".to_owned(),
+            (Party::Directory, _) => format!("the directory {}", user.rules.checked_by),
+        };
+        self.closed_by(user).0.iter().map(name).collect()
+    }
+
     /// Returns whether a round must disable the user if its row is closed or gone.
     pub fn is_open_for_import(&self, user: &User) -> bool {
         let closed = self.closed_by(user);
@@ -77,8 +90,8 @@ impl State {
             return closed.status() == Status::Enabled;
         }
 
-        // A tenant or a directory could open the account before the next round.
-        !closed.has(Party::Import) && !closed.has(Party::Admin)
+        // A tenant or a directory could open the account before the next round. An admin may, unless it is owned.
+        !closed.has(Party::Import) && (!closed.has(Party::Admin) || self.owner_of(user).is_some())
     }
 
     /// Earlier levels stored no [`Closure`]. Their sources' last values say "enabled" if an admin has disabled the user.

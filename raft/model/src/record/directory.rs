@@ -25,7 +25,8 @@ extensible!(DirectoryUser: username [directory + credentials] given unedited_rev
 /// ends no session, disturbs no login in two steps and makes no event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookCredentials {
-    /// The keys that the answer listed or accepted, in sorted order, if they differ from the user's.
+    /// The keys that the answer listed or accepted, in sorted order, if they differ from the user's. For LDAP, these
+    /// are always the keys of the entry.
     pub keys: Option<Vec<KeyFingerprint>>,
     /// Whether the user's password came from the hook.
     pub has_password: bool,

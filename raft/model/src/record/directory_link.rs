@@ -39,15 +39,32 @@ impl State {
         self.directory_links.get(username).filter(|row| row.directory == directory).map(|row| row.entry.as_str())
     }
 
-    /// Returns the users whose names have one of the two `cases` at each place. It builds the spellings letter by
-    /// letter and drops those that begin no name, so it needs few lookups.
+    /// Returns the users whose names have one of the two `cases` at each place.
     pub fn users_spelled(&self, cases: &[[char; 2]]) -> Vec<&Arc<User>> {
-        let mut beginnings = vec![String::new()];
-        for pair in cases {
-            let letters = if pair[0] == pair[1] { &pair[..1] } else { &pair[..] };
-            let longer = beginnings.iter().flat_map(|begun| letters.iter().map(move |next| format!("{begun}{next}")));
-            beginnings = longer.filter(|begun| letters.len() == 1 || self.has_name_with_prefix(begun)).collect();
-        }
-        beginnings.iter().filter_map(|name| self.user(&Username::parse(name).ok()?)).collect()
+        let names = spellings(cases, |begun| self.has_name_with_prefix(begun));
+        names.iter().filter_map(|name| self.user(name)).collect()
     }
+
+    /// Like [`Self::users_spelled`], for the names that an import has brought. Their users may have been removed.
+    pub fn imported_names_spelled(&self, cases: &[[char; 2]]) -> Vec<Username> {
+        let has_prefix = |begun: &str| {
+            let first = self.origins.range(Username::from_prefix(begun)..).next();
+            first.is_some_and(|origin| origin.username.as_str().starts_with(begun))
+        };
+
+        let mut names = spellings(cases, has_prefix);
+        names.retain(|name| self.origin(name).is_some());
+        names
+    }
+}
+
+/// Builds the spellings letter by letter and drops those that begin no name, so it needs few lookups.
+fn spellings(cases: &[[char; 2]], has_prefix: impl Fn(&str) -> bool) -> Vec<Username> {
+    let mut beginnings = vec![String::new()];
+    for pair in cases {
+        let letters = if pair[0] == pair[1] { &pair[..1] } else { &pair[..] };
+        let longer = beginnings.iter().flat_map(|begun| letters.iter().map(move |next| format!("{begun}{next}")));
+        beginnings = longer.filter(|begun| letters.len() == 1 || has_prefix(begun)).collect();
+    }
+    beginnings.iter().filter_map(|name| Username::parse(name).ok()).collect()
 }

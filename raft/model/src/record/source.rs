@@ -165,6 +165,14 @@ pub struct FollowedSource {
     pub due_at: u64,
 }
 
+/// A source whose users nobody else may change (protocol rule 19.12).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwningSource {
+    pub source: Name,
+    /// The run that has made the source the owner, or 0 if none was open. An undo of that run ends the ownership.
+    pub run: LogIndex,
+}
+
 /// What a source's last round means for the directory that checks its users.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceDirectory {

@@ -178,6 +178,30 @@ fn a_target_folder_stays_and_the_numbers_of_automations_are_bounded() {
 }
 
 #[test]
+fn the_patterns_of_a_role_are_bounded_and_older_ones_can_shrink() {
+    let (mut world, _) = logged_in(level::PATTERN_BYTES - 1);
+    let role = Put { name: kept("r"), expected: WriteCondition::Absent, spec: RoleSpec::default() };
+    world.run(RoleSpec::put(role)).unwrap();
+
+    let with = |owner: Option<&str>, count: usize| {
+        let names = (0..count).map(|number| format!("{number:0>128}")).collect();
+        AutomationSpec { owner: owner.map(kept), names, ..moves() }
+    };
+    let change = |spec| AutomationSpec::put(Put { name: kept("old"), expected: WriteCondition::Present, spec });
+    add(&mut world, "old", with(Some("r"), 40));
+    world.run(Command::RaiseFeatureLevel(level::PATTERN_BYTES)).unwrap();
+
+    assert!(world.run(change(with(Some("r"), 41))).is_err());
+    assert!(world.run(put("new", with(Some("r"), 1))).is_err());
+    world.run(change(with(Some("r"), 39))).unwrap();
+
+    world.run(change(with(Some("r"), 31))).unwrap();
+    assert!(world.run(put("new", with(Some("r"), 2))).is_err());
+    add(&mut world, "new", with(Some("r"), 1));
+    add(&mut world, "operator", with(None, 64));
+}
+
+#[test]
 fn an_automation_needs_its_feature_level() {
     assert_eq!(put("a", moves()).needs_level(), Some((level::AUTOMATIONS, "an automation")));
 }

@@ -2,6 +2,7 @@
 
 mod edits;
 mod memory;
+mod owners;
 mod records;
 mod sources;
 mod tenants;
@@ -134,13 +135,14 @@ fn an_upgraded_password_is_no_change_to_sessions_revisions_or_the_next_run() {
     world.upgrade("ann", OLD_HASH, "$argon2id$second");
     let password_hash = Some("$argon2id$first".to_owned());
     assert_eq!(**world.state.user(&name("ann")).unwrap(), User { password_hash: password_hash.clone(), ..before });
-    assert_eq!(world.state.preview_import(&user("ann"), WallTime(0)), Ok(Difference::default()));
+    assert_eq!(world.state.preview_import(&kept("old"), &user("ann"), WallTime(0)), Ok(Difference::default()));
     let mut described = user("ann");
     described.spec.description = "new".into();
     world.import(&[], vec![described]);
     world.undo(false);
     assert_eq!((world.cut(session), &world.specs()[0].1.password_hash), (None, &password_hash));
-    let other = world.state.preview_import(&ImportedUser { password: Some([2; 16]), ..user("ann") }, WallTime(0));
+    let other =
+        world.state.preview_import(&kept("old"), &ImportedUser { password: Some([2; 16]), ..user("ann") }, WallTime(0));
     assert_eq!(other, Ok(Difference { fields: vec!["password".into()], cuts: true }));
 }
 

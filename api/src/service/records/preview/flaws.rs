@@ -21,6 +21,9 @@ use crate::service::records::groups::as_user;
 /// The most flaws that are named for one record.
 const MAX_FLAWS: usize = 10;
 
+/// The years 2001 to 2286 in seconds since 1970.
+const DATES_IN_SECONDS: std::ops::Range<u64> = 1_000_000_000..10_000_000_000;
+
 /// Each storage with its path on the server.
 type Storages = [(StorageName, PathBuf)];
 
@@ -120,6 +123,10 @@ fn of_settings(spec: &UserSpec, home: &str, filled: Filled<'_>) -> Vec<String> {
     let is_open = ranges(&rules.ftp_data_addresses).any(|range| range.prefix() == 0);
     let open = is_open.then(|| "ftp_data_addresses: anybody can take over a data connection".to_owned());
     let of_patterns = rules.file_patterns.iter().flat_map(of_patterns);
+
+    if DATES_IN_SECONDS.contains(&spec.expiration_date) {
+        paths.push("expiration_date: it lies in 1970, so the user has expired: give milliseconds, not seconds".into());
+    }
     paths.into_iter().chain(of_patterns).chain(of_addresses(&spec.filters)).chain(open).take(MAX_FLAWS).collect()
 }
 

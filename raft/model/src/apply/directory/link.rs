@@ -1,6 +1,6 @@
 //! Keeps one record for each outside user, whatever the user is called (protocol rule 19.5).
 
-use crate::apply::{Scope, validate};
+use crate::apply::{Scope, change_user, validate};
 use crate::change::JsonText;
 use crate::command::IdentifiedAnswer;
 use crate::event::EventKind;
@@ -28,6 +28,19 @@ pub(super) fn answered(scope: &mut Scope<'_>, IdentifiedAnswer { answer, entry, 
     let Some(entry) = entry.clone().filter(|entry| !entry.is_empty()) else { return };
     let row = DirectoryLink { username: answer.username.clone(), directory: answer.directory.clone(), entry };
     if answer.expected_revision.is_none() { scope.put(row) } else { write(scope, &row) }
+}
+
+/// Links a user at a login that stores nothing else. Another node may have linked the name or the entry meanwhile.
+pub(super) fn checked(scope: &mut Scope<'_>, row: &DirectoryLink) -> Reply {
+    let user = change_user::expect(scope, &row.username, None)?;
+    let has_other_name = scope.state.linked_name(&row.directory, &row.entry).is_some_and(|name| *name != row.username);
+    let has_other_entry = scope.state.linked_entry(&row.directory, &row.username).is_some_and(|id| id != row.entry);
+    if user.rules.checked_by != row.directory || has_other_name || has_other_entry {
+        return Err(Refusal::UserExists { username: row.username.clone() });
+    }
+
+    write(scope, row);
+    Ok(CommandOutput::Revision(scope.index))
 }
 
 /// Gives a name to the entry that an admin has chosen. The entry loses its name, if that is a deleted user's.

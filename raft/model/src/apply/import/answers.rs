@@ -62,7 +62,7 @@ impl State {
     }
 
     /// Returns the values in force, or `own` if its groups do not fit. Apply refuses to store such values.
-    pub(super) fn with_inherited(&self, user: &User, own: UserSpec) -> UserSpec {
+    pub(in crate::apply) fn with_inherited(&self, user: &User, own: UserSpec) -> UserSpec {
         merge(&user.username, user.created_at, &own, |name| self.group_spec(name)).unwrap_or(own)
     }
 }

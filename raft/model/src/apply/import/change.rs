@@ -1,15 +1,15 @@
 //! Changes an existing user during an import, as an administrator would, and stores an undo record.
 
 use super::merge::has_key;
-use super::preview::spec_to_store;
+use super::preview::{replacement, spec_to_store};
 use super::round::narrowed;
 use super::{edits, secret};
 use crate::apply::{Scope, change_user, status, validate};
 use crate::command::{ImportedUser, LostCredentials, UserSecrets};
 use crate::level::{ACCOUNTS, IMPORT_REVOCATIONS, KEEPS_EDITS, KEEPS_TAKEN_OVER, SEPARATE_SOURCES};
 use crate::{
-    CommandOutput, ImportState, ImportedValues, LogIndex, Origin, Party, Reply, SealedSecret, Source, State, Status,
-    UndoRecord, User, UserSpec, Username,
+    CommandOutput, ImportState, ImportedValues, LogIndex, Name, Origin, Party, Reply, SealedSecret, Source, State,
+    Status, UndoRecord, User, UserSpec, Username,
 };
 
 pub(super) fn user(
@@ -28,17 +28,20 @@ pub(super) fn user(
     if let ImportState::OfSource(other) = &standing {
         return Err(validate::invalid("username", format_args!("it comes from the source {other}")));
     }
-    let spec = spec_to_store(scope.state, wanted)?;
+    let (spec, closed) = replacement(scope.state, &source.name, &user, wanted, spec_to_store(scope.state, wanted)?);
     let kept_password = spec.password_hash == user.password_hash;
     secret::check(scope, username, secrets)?;
     let secret_name = SealedSecret::name_for(username);
     let former_secret = secret::read(scope, &secret_name);
-    let has_other_groups = spec.groups != wanted.spec.groups;
+    let has_other_values = spec.groups != wanted.spec.groups || closed.has_other_than(Party::Import);
     let done = change_user::apply(scope, &user, spec)?;
-    status::replace(scope, username, Party::Import, wanted.spec.status);
+    status::set(scope, username, closed);
+    if scope.state.owns_users(&source.name) {
+        super::forget_answers(scope, username);
+    }
     super::placement::row_stored(scope, username, &wanted.spec);
     let last_values = scope.remove::<ImportedValues>(username);
-    if has_other_groups {
+    if has_other_values {
         let given = UserSpec { password_hash: None, ..wanted.spec.clone() };
         scope.put(ImportedValues { username: username.clone(), given });
     }
@@ -87,8 +90,7 @@ pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username
 
     let spec = UserSpec { status: Status::Disabled, ..stored.spec() };
     let state = &scope.state;
-    let is_edited =
-        state.feature_level() >= KEEPS_EDITS && state.import_state(&source.name, username) == ImportState::EditedByHand;
+    let is_edited = state.feature_level() >= KEEPS_EDITS && has_edits(state, &source.name, &stored);
     if let Some(origin) = state.origin(username).filter(|origin| is_edited && origin.run != source.run).cloned() {
         let user = change_user::expect(scope, username, Some(revision))?;
         let closed = scope.state.closed_by(&user).after(Party::Import, Status::Disabled);
@@ -149,12 +151,17 @@ pub(super) fn revoke(
         }
     };
     let password = scope.state.origin(username).and_then(|origin| origin.password).filter(|_| !revoked.password);
-    if scope.state.import_state(&source.name, username) == ImportState::EditedByHand {
+    if has_edits(scope.state, &source.name, &before) {
         let shared = row.map(|row| scope.state.with_shared_groups(&before, row));
         let spec = without(before.spec(), shared.as_ref());
         let given = scope.get::<ImportedValues>(username).map(|last| without(last.given.clone(), row));
         return edits::write(scope, source, &before, spec, given, password);
     }
-    let spec = without(before.spec(), row);
+    let spec = without(UserSpec { status: last.status, ..before.spec() }, row);
     user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision, UserSecrets::NONE)
+}
+
+/// Returns whether a step must leave an admin's values in the user. An owned user's status is no such value.
+fn has_edits(state: &State, source: &Name, user: &User) -> bool {
+    state.import_state(source, &user.username) == ImportState::EditedByHand && !state.is_as_imported(user)
 }

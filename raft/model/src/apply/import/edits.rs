@@ -50,6 +50,9 @@ pub(super) fn merge(
         return Ok(CommandOutput::Nothing);
     }
     let user = change_user::expect(scope, username, Some(revision))?;
+    if scope.state.owns_users(&source.name) {
+        return Err(validate::invalid("username", "its source owns its users by now, and merges no row"));
+    }
     if !scope.state.merges_import(&source.name, username) && !scope.state.may_take_over(&source.name, &user) {
         return Err(validate::invalid("username", "it is no edited user of this source"));
     }

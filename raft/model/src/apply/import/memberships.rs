@@ -3,7 +3,7 @@
 //! Each source's change is merged as a change of the joined list. So a group stays while either source gives it, and
 //! only an admin's entries count as edits.
 
-use crate::level::SEPARATE_SOURCES;
+use crate::level::{CLEARING_RESETS, SEPARATE_SOURCES};
 use crate::{MappedGroups, MemberOf, Membership, Name, State, User, UserSpec};
 
 impl State {
@@ -57,7 +57,7 @@ impl State {
     }
 
     /// Returns the groups of a row that replaces its user. Those of the user's directory stay.
-    pub(super) fn groups_with_row(&self, user: &User, row: &UserSpec) -> Vec<MemberOf> {
+    pub(in crate::apply) fn groups_with_row(&self, user: &User, row: &UserSpec) -> Vec<MemberOf> {
         if row.rules.checked_by != user.rules.checked_by {
             return row.groups.clone();
         }
@@ -95,7 +95,7 @@ impl State {
             && self.linked_entry(&user.rules.checked_by, &user.username).is_some()
     }
 
-    /// Returns the groups that a reset leaves to a server's next answer: all that are not only an import's.
+    /// Returns the groups that a reset leaves to a server's next answer. Those that only an import gives stay.
     pub(in crate::apply) fn mapped_groups_after_reset(&self, user: &User) -> Option<MappedGroups> {
         let unrecorded = MappedGroups { groups: self.directory_memberships(user), has_mappings: true };
         let is_unrecorded = self.has_unrecorded_groups(user) && !unrecorded.groups.is_empty();
@@ -106,12 +106,16 @@ impl State {
 
         let imported = self.imported_memberships(user);
         let mut groups = user.groups.clone();
+        if self.feature_level() >= CLEARING_RESETS {
+            // The reset has left only those groups of an admin that restrict. The server must not remove them.
+            groups.retain(|one| has(&last.groups, &one.group));
+        }
         groups.retain(|one| has(&last.groups, &one.group) || !has(&imported, &one.group));
         Some(MappedGroups { groups, has_mappings: true })
     }
 
     /// Returns the groups that a server gives, as far as they are known.
-    fn directory_memberships(&self, user: &User) -> Vec<MemberOf> {
+    pub(super) fn directory_memberships(&self, user: &User) -> Vec<MemberOf> {
         if let Some(mapped) = self.mapped_groups(user) {
             return mapped.groups.clone();
         }

@@ -207,7 +207,7 @@ fn merged_keys(mut own: Vec<String>, last: &[String], now: &[String]) -> Vec<Str
 }
 
 /// Returns whether a key is among `lines`, whatever its comment is.
-pub(super) fn has_key(lines: &[String], line: &str) -> bool {
+pub(in crate::apply) fn has_key(lines: &[String], line: &str) -> bool {
     lines.iter().any(|other| key_text(other) == key_text(line))
 }
 
@@ -216,7 +216,7 @@ fn has_mount(spec: &UserSpec, mount: &Mount) -> bool {
 }
 
 /// Returns the fields that differ. Password hashes differ after every upgrade, so they do not count.
-fn differing(one: &UserSpec, other: &UserSpec) -> Vec<&'static str> {
+pub(super) fn differing(one: &UserSpec, other: &UserSpec) -> Vec<&'static str> {
     let mut fields = MergedAnswer::new(one.clone(), other.clone(), other.clone()).edited;
     fields.retain(|field| *field != "password");
     fields

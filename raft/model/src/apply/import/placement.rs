@@ -5,7 +5,8 @@
 use super::memberships::{as_secondary, joined};
 use super::rights::retained;
 use crate::apply::Scope;
-use crate::{DirectoryShare, MappedGroups, MemberOf, State, User, UserSpec, Username};
+use crate::level::IMPORTED_HOMES;
+use crate::{DirectoryShare, MappedGroups, MemberOf, Membership, Name, State, User, UserSpec, Username};
 
 /// The fields in which a group can allow what a row has forbidden.
 const RESTRICTIONS: [&str; 4] = ["permissions", "file_patterns", "allowed_ip", "access_time"];
@@ -19,7 +20,8 @@ impl State {
         if lifted.is_empty() { Ok(self.placed(user, &row, &groups)) } else { Err(lifted) }
     }
 
-    /// Returns a server's groups. Its primary group becomes a secondary one if it would widen the row's permissions.
+    /// Returns a server's groups. Its primary group becomes a secondary one if it would widen the row's permissions,
+    /// or move the user to another home.
     pub(super) fn placed(&self, user: &User, row: &UserSpec, mapped: &[MemberOf]) -> Vec<MemberOf> {
         let secondary = Vec::from_iter(mapped.iter().map(as_secondary));
         if secondary == mapped {
@@ -29,7 +31,20 @@ impl State {
         let with_primary = self.with_groups(user, row, joined(&row.groups, mapped));
         let without_primary = self.with_groups(user, row, joined(&row.groups, &secondary));
         let widens = retained(&with_primary, &with_primary, &without_primary).contains(&"permissions");
-        if widens { secondary } else { mapped.to_vec() }
+
+        // A user who has the group's home already keeps it, because its newer files are there.
+        let is_new_home = with_primary.home != without_primary.home && with_primary.home != user.home;
+        let moves = is_new_home && self.feature_level() >= IMPORTED_HOMES;
+        if widens || moves { secondary } else { mapped.to_vec() }
+    }
+
+    /// Returns the group of a server whose home an imported user has in place of its own.
+    pub fn group_that_replaces_home<'a>(&self, user: &'a User) -> Option<&'a Name> {
+        let primary = user.groups.iter().find(|one| one.membership == Membership::Primary)?;
+        let is_of_server = self.directory_memberships(user).contains(primary);
+        let is_of_row = self.last_row(user)?.groups.contains(primary);
+
+        (is_of_server && !is_of_row && user.home != *user.own_home()).then_some(&primary.group)
     }
 
     /// Returns the fields in which a user with the values `own` would escape a restriction of its row or its server.
@@ -95,7 +110,7 @@ pub(super) fn row_stored(scope: &mut Scope<'_>, username: &Username, row: &UserS
 }
 
 /// Removes the rules for the folders that only `held` mounts. A row says nothing about those.
-fn leave_out_new_mounts(held: &mut UserSpec, before: &UserSpec) {
+pub(super) fn leave_out_new_mounts(held: &mut UserSpec, before: &UserSpec) {
     let mut new = held.rules.mounts.clone();
     new.retain(|mount| !before.rules.mounts.contains(mount));
 

@@ -2,9 +2,12 @@
 //! the state machine.
 
 use crate::apply::tenancy::Writer;
-use crate::apply::{change_user, narrowing, validate};
-use crate::command::ImportedUser;
-use crate::{ImportState, Name, Refusal, State, User, UserSpec, Username, WallTime, change};
+use crate::apply::{Scope, change_user, narrowing, validate};
+use crate::command::{ImportedUser, UserSecrets};
+use crate::{
+    ClosedBy, Entry, ImportState, Name, Party, Phase, Refusal, RunCounts, Source, State, User, UserSpec, Username,
+    WallTime, change,
+};
 
 /// The difference between a stored user and the same user in an import source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +31,7 @@ impl State {
     }
 
     /// Validates an imported user against the state, and returns its difference from the stored user of that name.
-    pub fn preview_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
+    pub fn preview_import(&self, source: &Name, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
         let Some(before) = self.users.get(&wanted.username) else {
             return change_user::in_force(self, Writer::Operator, &wanted.username, None, &wanted.spec, wall)
                 .map(|_| Difference::default());
@@ -36,7 +39,51 @@ impl State {
         // A plain-text password is hashed only once it is known to be new, so use a placeholder.
         let password_hash = spec_to_store(self, wanted).map_or_else(|_| Some("new".into()), |spec| spec.password_hash);
         let spec = UserSpec { groups: self.groups_with_row(before, &wanted.spec), ..wanted.spec.clone() };
+        let (spec, _) = replacement(self, source, before, wanted, spec);
         self.difference(before, &spec, password_hash, wall)
+    }
+
+    /// Returns those of the changed `fields` in which the row is as it was. Edits or a directory cause their change.
+    pub fn fields_of_others(&self, source: &Name, wanted: &ImportedUser, fields: &[String]) -> Vec<String> {
+        let user = self.user(&wanted.username).filter(|user| self.follows_source(source, &user.username));
+        let Some(last) = user.and_then(|user| self.last_row(user)) else { return Vec::new() };
+
+        let row = UserSpec { password_hash: last.password_hash.clone(), ..wanted.spec.clone() };
+        let changes = change::changes(Some(&last.fields()), Some(&row.fields()), false);
+        let has_new_password = self.origin(&wanted.username).is_none_or(|origin| origin.password != wanted.password);
+
+        let is_of_row = |field: &str| match field {
+            "password" => has_new_password,
+            "filesystem" => last.home != row.home,
+            _ => changes.iter().any(|one| one.field == field),
+        };
+        fields.iter().filter(|field| !is_of_row(field)).cloned().collect()
+    }
+
+    /// Returns a copy of the state in which a run has stored this row, and no other.
+    pub fn with_row(&self, source: &Name, wanted: &ImportedUser, merges: bool, wall: WallTime) -> Option<State> {
+        let mut state = self.clone();
+        let index = state.applied_index() + 1;
+        let entry = Entry { time: state.meta.time, wall, commands: Vec::new() };
+        let mut run = Source {
+            name: source.clone(),
+            run: index,
+            follows: 0,
+            plan: [0; 32],
+            begun_at: wall.0,
+            phase: Phase::Done,
+            to_create: 0,
+            counts: RunCounts::default(),
+        };
+
+        let secrets = UserSecrets::NONE;
+        let revision = self.user(&wanted.username).map(|user| user.revision);
+        let stored = Scope::begin(&mut state, index, &entry).without_events(|scope| match revision {
+            None => super::stage::stage_user(scope, &mut run, wanted, secrets),
+            Some(revision) if merges => super::edits::merge(scope, run, wanted, revision, secrets).map(drop),
+            Some(revision) => super::change::user(scope, run, wanted, revision, secrets).map(drop),
+        });
+        stored.ok().map(|()| state)
     }
 
     /// Validates `spec` for the user `before`, and returns the difference that it makes with this password hash.
@@ -58,6 +105,23 @@ impl State {
         let cuts = narrowing::reason(before, &after, wall, self.feature_level()).is_some();
         Ok(Difference { fields, cuts: cuts || narrowing::lowers_sessions(before, &after) })
     }
+}
+
+/// Returns the values with which a row replaces `user`, and who then keeps the account closed. `spec` has the groups of
+/// the user's server too. An owning source drops those, but opens no account that another party has closed.
+pub(super) fn replacement(
+    state: &State,
+    source: &Name,
+    user: &User,
+    wanted: &ImportedUser,
+    spec: UserSpec,
+) -> (UserSpec, ClosedBy) {
+    if !state.owns_users(source) {
+        return (spec, ClosedBy::default().after(Party::Import, wanted.spec.status));
+    }
+
+    let closed = state.closed_by(user).after(Party::Import, wanted.spec.status);
+    (UserSpec { status: closed.status(), groups: wanted.spec.groups.clone(), ..spec }, closed)
 }
 
 /// Returns the spec to store for an imported user.

@@ -81,6 +81,13 @@ impl PlannedRound {
         let narrows = is_due && self.is_safe(user, &left, row);
 
         let after = if narrows { &left } else { &own };
+        if self.trial.owns_users(&self.source) && !self.trial.is_as_imported(user) {
+            return (
+                narrows,
+                Err(self.unapplied(user, "it was edited here, and only an imported row drops the edits")),
+            );
+        }
+
         let result = self.check(user, after, row).and_then(|()| self.check_new_group_entries(user, after, row));
         (narrows, result)
     }

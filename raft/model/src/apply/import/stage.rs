@@ -42,7 +42,7 @@ pub(super) fn users<'a>(
     Ok(stopped.unwrap_or(CommandOutput::Revision(scope.index)))
 }
 
-fn stage_user(
+pub(super) fn stage_user(
     scope: &mut Scope<'_>,
     source: &mut Source,
     user: &ImportedUser,

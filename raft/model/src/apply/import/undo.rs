@@ -9,6 +9,7 @@ use super::{identity, secret, undo_records};
 use crate::apply::{Scope, account, change_user, delete_user, root, status};
 use crate::command::DeleteUser;
 use crate::event::EventKind;
+use crate::level::SINGLE_OWNERS;
 use crate::{
     CommandOutput, ImportState, ImportedValues, Origin, Party, Phase, Reply, SealedSecret, Source, UndoRecord, User,
 };
@@ -56,7 +57,11 @@ pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Rep
 
 /// Undoes the import of one user. Returns `None` if the user is left unchanged.
 fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: bool) -> Option<CommandOutput> {
-    let user = scope.get::<User>(&origin.username).filter(|user| user.revision == origin.revision);
+    // The disabling of an owned user leaves its origin in step. An undo would still withdraw it.
+    let is_closed_here =
+        |user: &User| scope.state.feature_level() >= SINGLE_OWNERS && scope.state.closed_by(user).has_admin_or_tenant();
+    let user = scope.get::<User>(&origin.username);
+    let user = user.filter(|user| user.revision == origin.revision && !is_closed_here(user));
     let done = user.and_then(|user| match &origin.before {
         _ if source.counts.hidden > 0 && origin.run == source.run => Some(discard(scope, source, &user)),
         before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, source, &user),

@@ -40,6 +40,7 @@ pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool, mut re
 pub(super) fn finish(scope: &mut Scope<'_>, source: Source, all: bool) -> Reply {
     let follows = if all { 0 } else { source.follows };
     super::waiting::run_undone(scope, &source.name, follows);
+    super::ownership::run_undone(scope, &source, follows);
     super::store_and_report(scope, Source { phase: Phase::Undone, follows, ..source }, RunTransition::Undone)
 }
 

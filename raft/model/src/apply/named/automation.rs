@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{RecordRules, display_name};
 use crate::apply::validate::{self, invalid};
 use crate::apply::{Scope, reused_names};
-use crate::level::ORDERED_JOBS;
+use crate::level::{ORDERED_JOBS, PATTERN_BYTES};
 use crate::{AutomationSpec, Deadline, Destination, FolderSpec, GroupSpec, Name, NodeId, Queue, QueueState};
 use crate::{RecordKind, Refusal, RoleSpec, Selector, State, Trigger, rights};
 
@@ -13,6 +13,8 @@ const MAX_AUTOMATIONS: usize = 1_000;
 const MAX_OF_ROLE: usize = 100;
 /// The most automations for one user, group or role, or for everybody: of a tenant, and of the operators.
 const MAX_OF_SELECTOR: [usize; 2] = [10, 50];
+/// The most bytes in the patterns of one tenant's automations. Every node matches them while it applies the log.
+const MAX_PATTERN_BYTES_OF_ROLE: usize = 4_096;
 const MAX_ITEMS: usize = 20;
 const MINUTES_PER_WEEK: u32 = 7 * 24 * 60;
 
@@ -66,7 +68,8 @@ impl RecordRules for AutomationSpec {
             };
             require(exists, field, format_args!("{} does not exist", display_name(kind, named.as_str())))?;
         }
-        after.check_counts(state, name)
+        after.check_counts(state, name)?;
+        after.check_pattern_bytes(state, name)
     }
 
     /// Every node must know the change before the answer, because it logs matching events first (protocol rule 23.1).
@@ -136,6 +139,21 @@ impl AutomationSpec {
             Trigger::Expiry { days } => require((1..=366).contains(days), "days", "give 1 to 366"),
             _ => Ok(()),
         }
+    }
+
+    /// A tenant that is past the bound from an earlier level can still make every change that adds no bytes.
+    fn check_pattern_bytes(&self, state: &State, name: &Name) -> Checked {
+        if self.owner.is_none() || state.feature_level() < PATTERN_BYTES {
+            return Ok(());
+        }
+
+        let bytes = |spec: &Self| spec.names.iter().map(String::len).sum::<usize>();
+        let before = state.record::<Self>(name).map_or(0, |row| bytes(&row.spec));
+        let others = state.automations.rows().filter(|row| row.name != *name && row.spec.owner == self.owner);
+        let total = bytes(self) + others.map(|row| bytes(&row.spec)).sum::<usize>();
+
+        let why = format_args!("a role's patterns may have {MAX_PATTERN_BYTES_OF_ROLE} bytes in all, and not {total}");
+        require(total <= MAX_PATTERN_BYTES_OF_ROLE || bytes(self) <= before, "names", why)
     }
 
     fn check_counts(&self, state: &State, name: &Name) -> Checked {

@@ -1,4 +1,4 @@
-//! Pins the encoding and the results of what feature level 15 added for users with several sources.
+//! Pins the encoding and the results of what feature levels 15 and 16 added for the sources of users.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -56,4 +56,39 @@ fn the_records_of_separate_sources_stay_the_same() {
     }
 
     hold_against_golden("separate_sources.txt", &now, "the stored bytes or the behaviour of level 15 have changed");
+}
+
+#[test]
+fn the_records_of_single_owners_stay_the_same() {
+    let mut world = World::new(1);
+    world.run(Command::RaiseFeatureLevel(level::SINGLE_OWNERS)).unwrap();
+
+    let begin = BeginRun { source: kept("old"), plan: [1; 32], follows: 0, to_create: 1, sealed_key: vec![1] };
+    world.run(Command::BeginRun(begin)).unwrap();
+    let run = world.state.source(&kept("old")).unwrap().run;
+    let advance = |step| Command::AdvanceRun(AdvanceRun { source: kept("old"), run, step });
+
+    let mut row = ImportedUser { username: name("v"), spec: spec("v"), password: Some([1; 16]) };
+    row.spec.rules.checked_by = "corp".into();
+    let link = DirectoryLink { username: name("v"), directory: "corp".into(), entry: "id".into() };
+    let patch = UserPatch { status: Some(Status::Disabled), ..UserPatch::default() };
+    let commands = [
+        advance(RunStep::Stage(vec![row])),
+        advance(RunStep::Show),
+        advance(RunStep::HandOverGroups { username: name("v"), groups: vec![kept("staff")] }),
+        advance(RunStep::OwnUsers(true)),
+        advance(RunStep::Finish),
+        Command::Directory(DirectoryCommand::Checked(link)),
+        Command::UpdateUser(UpdateUser { username: name("v"), expected_revision: None, patch }),
+        Command::TakeOverUser(name("v")),
+        Command::SettleLeftovers(SettleLeftovers { username: name("v"), adopts: true }),
+        advance(RunStep::OwnUsers(false)),
+    ];
+
+    let mut now = String::new();
+    for command in commands {
+        world.run(command.clone()).unwrap();
+        now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry(command).encode()));
+    }
+    hold_against_golden("single_owners.txt", &now, "the stored bytes or the behaviour of level 16 have changed");
 }

@@ -131,7 +131,7 @@ fn a_group_change_is_no_new_password() {
     let mut narrowed = GroupSpec { is_active: true, ..GroupSpec::default() };
     narrowed.settings.filters.denied_protocols.push("FTP".into());
     world.import_all(&[ImportedRecord::Group(kept("staff"), narrowed.into())], Vec::new());
-    assert_eq!(world.state.preview_import(&member("ann"), WallTime(0)), Ok(Difference::default()));
+    assert_eq!(world.state.preview_import(&kept("old"), &member("ann"), WallTime(0)), Ok(Difference::default()));
 }
 
 #[test]

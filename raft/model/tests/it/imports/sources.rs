@@ -1,7 +1,7 @@
 //! Tests one user with several sources: an import, a directory and an admin (protocol rules 19.9 to 19.11).
 
 use flotilla_model::command::*;
-use flotilla_model::level::{IMPORT_REVOCATIONS, SEPARATE_SOURCES};
+use flotilla_model::level::{IMPORT_REVOCATIONS, IMPORTED_HOMES, SEPARATE_SOURCES};
 use flotilla_model::*;
 
 use crate::random_run::generate::Random;
@@ -9,7 +9,7 @@ use crate::world::{World, group_spec, kept, name};
 
 const GROUPS: [&str; 3] = ["a", "b", "c"];
 
-fn cluster(level: u32) -> World {
+pub(super) fn cluster(level: u32) -> World {
     let mut world = World::new(1);
     world.run(Command::RaiseFeatureLevel(level)).unwrap();
     for group in GROUPS {
@@ -18,7 +18,7 @@ fn cluster(level: u32) -> World {
     world
 }
 
-fn put_group(world: &mut World, group: &str, change: impl FnOnce(&mut GroupSpec)) {
+pub(super) fn put_group(world: &mut World, group: &str, change: impl FnOnce(&mut GroupSpec)) {
     let mut spec = GroupSpec { is_active: true, ..group_spec(&[]) };
     change(&mut spec);
 
@@ -28,7 +28,7 @@ fn put_group(world: &mut World, group: &str, change: impl FnOnce(&mut GroupSpec)
 }
 
 /// Parses names such as `A b`. A capital stands for the primary group.
-fn groups(names: &str) -> Vec<MemberOf> {
+pub(super) fn groups(names: &str) -> Vec<MemberOf> {
     let member_of = |name: &str| MemberOf {
         group: kept(&name.to_lowercase()),
         membership: if name == name.to_lowercase() { Membership::Secondary } else { Membership::Primary },
@@ -36,17 +36,17 @@ fn groups(names: &str) -> Vec<MemberOf> {
     names.split_whitespace().map(member_of).collect()
 }
 
-fn values(status: Status, names: &str) -> UserSpec {
+pub(super) fn values(status: Status, names: &str) -> UserSpec {
     let mut spec = UserSpec { status, groups: groups(names), ..UserSpec::new(crate::world::root("homes/ann")) };
     spec.rules.checked_by = "corp".into();
     spec
 }
 
-fn only(permission: Permission) -> rights::Permissions {
+pub(super) fn only(permission: Permission) -> rights::Permissions {
     [("/".to_owned(), vec![permission])].into()
 }
 
-fn stored(world: &World) -> UserSpec {
+pub(super) fn stored(world: &World) -> UserSpec {
     world.state.user(&name("ann")).unwrap().spec()
 }
 
@@ -56,7 +56,7 @@ fn sorted(mut groups: Vec<MemberOf>) -> Vec<MemberOf> {
 }
 
 /// Makes a run with the step that a planner chooses for the row.
-fn round(world: &mut World, spec: UserSpec) {
+pub(super) fn round(world: &mut World, spec: UserSpec) {
     let user = ImportedUser { username: name("ann"), spec, password: None };
     let stored = world.state.user(&user.username).cloned();
 
@@ -65,10 +65,11 @@ fn round(world: &mut World, spec: UserSpec) {
     world.step(RunStep::Show).unwrap();
     if let Some(stored) = stored {
         let is_in_step = world.state.import_state(&kept("old"), &user.username) == ImportState::InStep;
+        let is_replaced = is_in_step || world.state.owns_users(&kept("old"));
         let (user, revision) = (Box::new(user), stored.revision);
         let secrets = UserSecrets::NONE.clone();
         let step =
-            if is_in_step { RunStep::Change { user, revision } } else { RunStep::Merge { user, revision, secrets } };
+            if is_replaced { RunStep::Change { user, revision } } else { RunStep::Merge { user, revision, secrets } };
         world.step(step).unwrap();
     }
     world.step(RunStep::Finish).unwrap();
@@ -83,7 +84,7 @@ fn identified(world: &World, spec: UserSpec) -> Box<IdentifiedAnswer> {
 }
 
 /// Stores an LDAP server's answer, which a node completes from the stored user.
-fn ldap(world: &mut World, names: &str) -> Reply {
+pub(super) fn ldap(world: &mut World, names: &str) -> Reply {
     let base = world.state.user(&name("ann")).map_or_else(|| values(Status::Enabled, ""), |user| user.spec());
     let answer = identified(world, UserSpec { status: Status::Enabled, groups: groups(names), ..base });
 
@@ -99,7 +100,7 @@ fn hook(world: &mut World, status: Status) {
     world.run(Command::Directory(DirectoryCommand::Identified(answer))).unwrap();
 }
 
-fn set_status(world: &mut World, status: Status) {
+pub(super) fn set_status(world: &mut World, status: Status) {
     world.update("ann", UserPatch { status: Some(status), ..UserPatch::default() }).unwrap();
 }
 
@@ -217,6 +218,28 @@ fn a_row_that_turns_read_only_makes_the_mapped_primary_group_a_secondary_one() {
 
     ldap(&mut world, "").unwrap();
     assert_eq!(stored(&world).groups, []);
+}
+
+#[test]
+fn a_mapped_primary_group_moves_no_imported_home_and_a_moved_user_stays() {
+    for (level, home) in [(IMPORTED_HOMES - 1, "team"), (IMPORTED_HOMES, "homes/ann")] {
+        let mut world = cluster(level);
+        put_group(&mut world, "b", |group| group.home = Some(crate::world::root("team")));
+        let log_in = |world: &mut World| {
+            let placed = world.state.place_groups(world.state.user(&name("ann")).unwrap(), groups("B")).unwrap();
+            ldap(world, if placed == groups("B") { "B" } else { "b" }).unwrap();
+        };
+
+        round(&mut world, values(Status::Enabled, ""));
+        log_in(&mut world);
+        world.run(Command::RaiseFeatureLevel(IMPORTED_HOMES)).unwrap();
+        round(&mut world, UserSpec { max_sessions: 2, ..values(Status::Enabled, "") });
+        log_in(&mut world);
+
+        let user = world.state.user(&name("ann")).unwrap();
+        assert_eq!(user.home, crate::world::root(home));
+        assert_eq!(world.state.group_that_replaces_home(user).is_some(), home == "team");
+    }
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Finds the version of a file that a job is for, and removes it.
 
-use flotilla_model::{FileVersion, Loss, Outcome, WallTime, file_of, version_in};
+use flotilla_model::{
+    FileVersion, Loss, Move, MoveStage, Outcome, Root, State, Username, WallTime, file_of, version_in,
+};
 use flotilla_vfs::{InodeName, VfsError, Writers};
 
 use super::{Delivery, Stop, look_up};
@@ -39,6 +41,12 @@ fn gone() -> Stop {
     Stop::Final(Outcome::Gone, "the file was removed or renamed before its job".into())
 }
 
+/// Returns whether `flotilla move` has copied the user's files from one home to the other.
+fn is_moved(state: &State, username: &Username, from: &Root, to: &Root) -> bool {
+    let has_switched = |row: &Move| matches!(row.stage, MoveStage::Removing | MoveStage::Done);
+    state.move_of(username).is_some_and(|row| row.from == *from && row.to == *to && has_switched(row))
+}
+
 impl Source {
     pub async fn of(job: &Delivery<'_>) -> Result<Source, Stop> {
         let (event, mut version) = job.event.job_file().zip(version_in(&job.event.details)).ok_or_else(gone)?;
@@ -48,8 +56,10 @@ impl Source {
         }
 
         let (mount, path) = job.session.resolve_source(file_of(event)).await?;
-        let has_moved = mount.location() != event.locate(file_of(event)).0;
-        version.is_new &= !has_moved;
+        let arrived_in = event.locate(file_of(event)).0;
+        let is_elsewhere = mount.location() != arrived_in;
+        let has_moved = is_elsewhere && is_moved(&job.run.state(), &event.username, arrived_in, mount.location());
+        version.is_new &= !is_elsewhere;
 
         let mark = claim_mark(&job.run.id, job.event.number);
         let kept_path = job.file.as_ref().map(|file| side_path(&path, file.side_mark()));
@@ -70,8 +80,18 @@ impl Source {
             is_changed,
             has_unused_copy,
         };
-        source.allow_copy(job, has_moved, loss).await;
-        Ok(source)
+        if !is_elsewhere || has_moved {
+            source.allow_copy(job, has_moved, loss).await;
+            return Ok(source);
+        }
+
+        // The new folder may have another file of this name and size, so only the inode counts there.
+        match source.look().await {
+            Err(Stop::Final(..)) => {
+                Err(Stop::failed("the user's folder has changed without a move, and lacks the file"))
+            }
+            _ => Ok(source),
+        }
     }
 
     /// Lets the name and the size stand for the inode, if the version may have been copied (protocol rule 8.13).

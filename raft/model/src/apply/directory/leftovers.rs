@@ -1,0 +1,128 @@
+//! Finds, adopts and drops the groups and keys that a directory gave before it only checked credentials (protocol rule
+//! 19.13). Such a directory could never take them back.
+
+use crate::apply::{Scope, change_user, import, validate};
+use crate::change::JsonText;
+use crate::command::SettleLeftovers;
+use crate::event::EventKind;
+use crate::{
+    CommandOutput, DirectoryShare, DirectoryUser, FieldChange, HookCredentials, KeyFingerprint, MappedGroups, MemberOf,
+    Reply, State, User, UserSpec,
+};
+
+/// What a user has from its directory, and not from its row.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leftovers {
+    pub groups: Vec<MemberOf>,
+    /// Lines of `authorized_keys`.
+    pub keys: Vec<String>,
+}
+
+impl Leftovers {
+    pub fn is_empty(&self) -> bool {
+        self.groups.is_empty() && self.keys.is_empty()
+    }
+}
+
+impl State {
+    pub fn leftovers(&self, user: &User) -> Leftovers {
+        let answered = self.last_answer(user).map(|row| &row.given.groups);
+        let given = self.mapped_groups(user).map(|mapped| &mapped.groups).or(answered);
+        let imported = self.imported_memberships(user);
+
+        let mut groups = user.groups.clone();
+        groups
+            .retain(|one| !imported.contains(one) && given.into_iter().flatten().any(|other| other.group == one.group));
+
+        let imported = self.imported_keys(user);
+        let mut keys = user.public_keys.clone();
+        keys.retain(|line| self.is_listed_key(user, line) && !import::has_key(&imported, line));
+        Leftovers { groups, keys }
+    }
+
+    /// Returns those of the user's keys that its row has.
+    pub fn imported_keys(&self, user: &User) -> Vec<String> {
+        let row = self.last_row(user).map(|row| row.public_keys).unwrap_or_default();
+        user.public_keys.iter().filter(|line| import::has_key(&row, line)).cloned().collect()
+    }
+
+    /// Returns whether the user's LDAP entry had this key at its last answer.
+    pub fn is_listed_key(&self, user: &User, line: &str) -> bool {
+        let Some(answer) = self.last_answer(user) else { return false };
+        match &answer.credentials.keys {
+            Some(listed) => KeyFingerprint::of(line).is_some_and(|key| listed.contains(&key)),
+            // Up to 0.4.0, an answer did not list the entry's keys. Each key that is not the row's then counts, or
+            // the directory could never revoke it.
+            None => {
+                import::has_key(&answer.given.public_keys, line) && !import::has_key(&self.imported_keys(user), line)
+            }
+        }
+    }
+
+    /// Returns the fields in force that a user's leftovers restrict.
+    pub fn restricted_by_leftovers(&self, user: &User) -> Vec<&'static str> {
+        self.lifted_by(user, &user.spec(), &self.without_leftovers(user))
+    }
+
+    /// Returns the user's own values without its leftovers. The home in force stays, because the files are there.
+    fn without_leftovers(&self, user: &User) -> UserSpec {
+        let Leftovers { groups, keys } = self.leftovers(user);
+        let mut spec = user.spec();
+        spec.public_keys.retain(|line| !keys.contains(line));
+        spec.groups.retain(|one| !groups.contains(one));
+
+        // The directory may only have made one of the row's groups the primary one.
+        let mut imported = self.imported_memberships(user);
+        imported.retain(|one| groups.iter().any(|dropped| dropped.group == one.group));
+        spec.groups.extend(imported);
+
+        if self.with_inherited(user, spec.clone()).home != user.home {
+            spec.home = user.home.clone();
+        }
+        spec
+    }
+}
+
+pub(in crate::apply) fn settle(scope: &mut Scope<'_>, command: &SettleLeftovers) -> Reply {
+    let username = &command.username;
+    let user = change_user::expect(scope, username, None)?;
+    let leftovers = scope.state.leftovers(&user);
+    if leftovers.is_empty() {
+        return Ok(CommandOutput::Revision(user.revision));
+    }
+    scope.state.check_not_owned(&user, "username")?;
+
+    let mut done = CommandOutput::Revision(scope.index);
+    if command.adopts {
+        let before = Some(user.rules.checked_by.clone()).shown();
+        let change = FieldChange { field: "groups_and_keys_of".into(), before, after: None::<String>.shown() };
+        scope.event(EventKind::UserUpdated { username: username.clone(), changes: vec![change] });
+    } else {
+        let spec = scope.state.without_leftovers(&user);
+        if spec.home != *user.own_home() && spec.home.is_on_own_store() {
+            return Err(validate::invalid("groups", "the home is on the store of one of them, so adopt them"));
+        }
+        done = change_user::apply(scope, &user, spec)?;
+    }
+
+    forget(scope, &user);
+    Ok(done)
+}
+
+/// Forgets which groups and keys the directory gave.
+fn forget(scope: &mut Scope<'_>, user: &User) {
+    let username = &user.username;
+    let is_created = scope.state.creator(user).is_some();
+    let Some(answer) = scope.get::<DirectoryUser>(username).filter(|_| is_created) else {
+        return import::forget_answers(scope, username);
+    };
+
+    // Without these two records, the user would count as an admin's. A later row could then not disable it.
+    let has_created = scope.state.is_created_by_login(user);
+    let mapped = Some(MappedGroups { groups: Vec::new(), has_mappings: true });
+    scope.put(DirectoryShare { username: username.clone(), has_created, mapped });
+
+    let given = UserSpec { groups: Vec::new(), public_keys: Vec::new(), ..answer.given.clone() };
+    let credentials = HookCredentials { keys: Some(Vec::new()), has_password: false };
+    scope.put(DirectoryUser { given, credentials, unedited_revision: 0, ..DirectoryUser::clone(&answer) });
+}

@@ -1,0 +1,157 @@
+//! Lets only an owning source change its users (protocol rule 19.12). All others can only keep such a user out.
+
+use super::merge::differing;
+use super::{before_edit, identity, secret};
+use crate::apply::{Scope, change_user, status, validate};
+use crate::change::JsonText;
+use crate::event::{EventKind, RunTransition};
+use crate::{
+    CommandOutput, DirectoryShare, DirectoryUser, FieldChange, ImportedValues, LogIndex, Name, Origin, OwningSource,
+    Party, Refusal, Reply, SealedSecret, Source, State, Status, Suspension, User, UserSpec, Username,
+};
+
+impl State {
+    pub fn owns_users(&self, source: &Name) -> bool {
+        self.owning_sources.get(source).is_some()
+    }
+
+    /// Returns the source that alone may change a user.
+    pub fn owner_of(&self, user: &User) -> Option<&Name> {
+        let mut owners = self.owning_sources.rows().map(|row| &row.source);
+
+        // A lookup creates a user from its row, and the next round replaces that user as a whole.
+        let is_looked_up =
+            |source: &Name| user.rules.checked_by.is_empty() && self.creator(user) == Some(source.as_str());
+        owners.find(|source| self.follows_source(source, &user.username) || is_looked_up(source))
+    }
+
+    /// Refuses a change of `field` if a source owns the user.
+    pub fn check_not_owned(&self, user: &User, field: &str) -> Result<(), Refusal> {
+        let Some(source) = self.owner_of(user) else { return Ok(()) };
+
+        let username = &user.username;
+        let why = format_args!(
+            "the import {source} owns {username}: make the change in its source, or let an admin without a role take \
+             the user over"
+        );
+        Err(validate::invalid(field, why))
+    }
+
+    /// Refuses the own values `spec` if a source owns the user, unless they only disable it or withdraw that.
+    pub fn check_owned_edit(&self, user: &User, spec: &UserSpec) -> Result<(), Refusal> {
+        let Some(source) = self.owner_of(user) else { return Ok(()) };
+
+        let mut fields = differing(&user.spec(), spec);
+        fields.retain(|field| *field != "status");
+        if spec.password_hash != user.password_hash {
+            fields.push("password");
+        }
+        if !fields.is_empty() {
+            return self.check_not_owned(user, &fields.join(", "));
+        }
+
+        let is_kept_out = self.closed_by(user).has(Party::Import) || user.is_suspended();
+        if is_kept_out && spec.status == Status::Enabled {
+            let username = &user.username;
+            let why = format_args!("the import {source} owns {username}, and keeps it out: enable it in that source");
+            return Err(validate::invalid("status", why));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn set(scope: &mut Scope<'_>, source: &Source, owns: bool) -> CommandOutput {
+    if owns == scope.state.owns_users(&source.name) {
+        return CommandOutput::Nothing;
+    }
+
+    if owns {
+        let run = if source.is_open() { source.run } else { 0 };
+        scope.put(OwningSource { source: source.name.clone(), run });
+    } else {
+        scope.remove::<OwningSource>(&source.name);
+    }
+
+    let moment = if owns { RunTransition::OwnsUsers } else { RunTransition::ReleasedUsers };
+    scope.event(EventKind::Import { source: source.name.clone(), moment, counts: Default::default() });
+    CommandOutput::Revision(scope.index)
+}
+
+/// Ends the ownership that the undone run has begun. Otherwise the next round would drop the restored edits unasked.
+pub(super) fn run_undone(scope: &mut Scope<'_>, source: &Source, effective_run: LogIndex) {
+    let row = scope.get::<OwningSource>(&source.name);
+    if row.is_some_and(|row| row.run == source.run || effective_run == 0) {
+        set(scope, source, false);
+    }
+}
+
+/// Applies an admin's change to an owned user. `stated` is the status, if the request has one.
+pub(in crate::apply) fn edit_owned(
+    scope: &mut Scope<'_>,
+    user: &User,
+    spec: UserSpec,
+    stated: Option<Status>,
+) -> Reply {
+    scope.state.check_owned_edit(user, &spec)?;
+    let closed = scope.state.closed_by(user);
+    let done = change_user::apply(scope, user, spec)?;
+
+    // A PUT may only repeat the import's status. It counts all the same, so that no round opens an account in doubt.
+    if stated == Some(Status::Disabled) {
+        before_edit(scope, user);
+        status::set(scope, &user.username, closed.after(status::party(scope.writer), Status::Disabled));
+    }
+
+    stay_in_step(scope, user);
+    Ok(done)
+}
+
+/// Keeps a change of the status from counting as an edit. The next round would otherwise store the row's password
+/// again, and so end the user's sessions.
+fn stay_in_step(scope: &mut Scope<'_>, before: &User) {
+    let username = &before.username;
+    let origin = scope.get::<Origin>(username).filter(|origin| origin.revision == before.revision);
+    let Some((origin, user)) = origin.zip(scope.get::<User>(username)) else { return };
+    scope.put(Origin { revision: user.revision, ..Origin::clone(&origin) });
+
+    // Stored values of the source mark a user as edited. That mark must stay while the user is disabled here, or a
+    // round after `unfollow` would enable it.
+    if user.spec().status == Status::Enabled && scope.state.is_as_imported(&user) {
+        scope.remove::<ImportedValues>(username);
+    }
+}
+
+/// Makes an owned user one that an admin has added. Its row is then in conflict, and revokes nothing.
+pub(in crate::apply) fn take_over(scope: &mut Scope<'_>, username: &Username) -> Reply {
+    let user = change_user::expect(scope, username, None)?;
+    let Some(source) = scope.state.owner_of(&user).cloned() else {
+        return Err(validate::invalid("username", "no import owns this user"));
+    };
+
+    // Nobody gets in by a takeover. The admin enables the user in a step of its own.
+    if scope.state.closed_by(&user).has(Party::Import) || user.is_suspended() {
+        change_user::apply(scope, &user, UserSpec { status: Status::Disabled, ..user.spec() })?;
+        status::replace(scope, username, Party::Admin, Status::Disabled);
+    }
+
+    scope.remove::<Origin>(username);
+    scope.remove::<ImportedValues>(username);
+    identity::forget_row(scope, username);
+    secret::forget_saved_secrets(scope, &SealedSecret::name_for(username));
+    forget_answers(scope, username);
+
+    if scope.remove::<Suspension>(username).is_some() {
+        let user = change_user::expect(scope, username, None)?;
+        change_user::follow_groups(scope, &user);
+    }
+
+    let change = FieldChange { field: "owner".into(), before: Some(source).shown(), after: None::<Name>.shown() };
+    scope.event(EventKind::UserUpdated { username: username.clone(), changes: vec![change] });
+    Ok(CommandOutput::Revision(scope.index))
+}
+
+/// Forgets what a directory has said about a user. Its link stays.
+pub(in crate::apply) fn forget_answers(scope: &mut Scope<'_>, username: &Username) {
+    scope.remove::<DirectoryUser>(username);
+    scope.remove::<DirectoryShare>(username);
+}
