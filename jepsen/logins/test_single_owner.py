@@ -199,6 +199,41 @@ def test_an_undo_of_the_switch_brings_the_edits_back_for_good(node, name):
     assert node.show(name)["max_sessions"] == 1
 
 
+def test_the_switch_keeps_no_missing_user_with_edits(node, name):
+    rows = [{"username": user, "password": PASSWORD} for user in [name, f"{name}-plain", f"{name}-edited"]]
+    node.imports(name, rows, *CLEAR, "--apply")
+    node.cli("user", "update", f"{name}-edited", "--group", "auditors")
+
+    node.imports(name, rows[:1], *CLEAR, "--owns-users", "--drop-edits", "--missing", "keep", "--apply")
+
+    assert [attempt(node, row["username"]) for row in rows] == [ACCEPTED, ACCEPTED, REFUSED]
+
+
+@pytest.mark.parametrize("status", [0, 1])
+def test_an_undo_gives_an_owned_user_the_status_of_its_earlier_row(node, name, status):
+    row = {"username": name, "public_keys": node.public_key, "status": status, "quota_files": 1}
+    node.imports(name, [row], "--owns-users", "--apply")
+    node.cli("user", "update", name, "--disable")
+    node.imports(name, [row | {"status": 1, "quota_files": 2}], "--apply")
+    node.cli("user", "update", name, "--enable")
+
+    node.command("import", "undo", name)
+
+    assert node.show(name)["quota_files"] == 1 and node.admits_key(name) == bool(status)
+    node.command("user", "update", name, "--enable", code=0 if status else 2)
+
+
+def test_an_earlier_plan_takes_no_user_back(node, name):
+    row = {"username": name, "public_keys": node.public_key, "quota_files": 1}
+    node.imports(name, [row], "--owns-users", "--apply")
+    node.imports(name, [row | {"quota_files": 2}])
+    node.command("user", "take-over", name)
+
+    node.command("import", "apply", f"{name}.plan", code=CONFLICT)
+
+    assert "owned_by_import" not in node.show(name)
+
+
 def test_a_takeover_ends_the_rows_say_and_unfollow_ends_that_of_all_rows(node, name):
     ok(node.rest("POST", "roles", {"name": name}))
     closed, other = f"{name}-closed", f"{name}-other"
@@ -292,6 +327,49 @@ def test_groups_and_keys_from_the_directory_keep_a_user_out_until_an_admin_decid
 
         node.imports(name, rows, "--checked-by", "corp", "--owns-users", "--overwrite", "*", "--apply")
         assert node.listing(dropped) == ["orders.csv"] and node.groups(adopted) == []
+
+
+def test_no_undo_or_takeover_brings_back_a_key_of_the_directory(tmp_path, ldap, name):
+    for node in TableNode(tmp_path).serve(OPENLDAP, ldap):
+        undone, taken, dropped, created = users = [f"{name}-{case}" for case in ["undone", "taken", "dropped", "new"]]
+        rows = [{"username": user, "home_dir": node.home(user)} for user in users]
+        node.imports(name, rows[:3], "--checked-by", "corp", "--apply")
+        for user in users:
+            ldap.person(user, f"sshPublicKey: {node.public_key}")
+            assert node.admits_key(user)
+        node.configure(0, node.localize(RECIPE, ldap))
+        node.restart(0)
+
+        owning = ["--checked-by", "corp", "--owns-users", "--drop-edits", "--overwrite", created, "--apply"]
+        node.imports(name, [rows[0], rows[3]], *owning)
+        node.command("user", "take-over", taken)
+        node.command("user", "update", taken, "--enable")
+        assert attempt(node, taken) == REFUSED and "directory leftovers" in reason(node, taken)
+        node.command("directory", "leftovers", "corp", "--adopt", dropped, code=2)
+        node.command("directory", "leftovers", "corp", "--drop")
+
+        node.command("import", "undo", name)
+
+        assert [attempt(node, user) for user in [undone, taken, created]] == [ACCEPTED, ACCEPTED, REFUSED]
+        assert not any(node.show(user)["public_keys"] for user in users)
+
+
+def test_a_lookup_creates_no_user_whom_a_directory_is_to_check(tmp_path, ldap, name):
+    answer = tmp_path / "answer.json"
+    lookup = f"[[directory]]\nname = '{name}'\nkind = 'pre-login'\nhook = '/bin/cat'\nargs = ['{answer}']\n"
+    lookup += "new_users_only = true\nhome_below = '/srv/flotilla/corp'\n"
+
+    def is_created(node, user, **fields):
+        row = {"username": user, "status": 1, "permissions": {"/": ["*"]}, "public_keys": [node.public_key]}
+        answer.write_text(json.dumps(row | fields))
+        return node.admits_key(user)
+
+    for node in TableNode(tmp_path).serve(lookup + RECIPE, ldap):
+        assert is_created(node, "plain") and not is_created(node, "checked", filters={"checked_by": "corp"})
+
+        rows = [{"username": name, "public_keys": node.public_key}]
+        node.imports(name, rows, "--checked-by", "corp", "--missing", "keep", "--apply")
+        assert not is_created(node, "later")
 
 
 @pytest.mark.parametrize(

@@ -104,6 +104,10 @@ impl Round<'_> {
                 .bounds
                 .refused(&format!("names a user whose row the source {source} has marked as deleted")));
         }
+        if let Some(directory) = self.directory_of_row() {
+            let why = format!("names a user whom directory {directory:.64} is to check: it waits for the next round");
+            return Ok(self.bounds.refused(&why));
+        }
         let Proposal { given, mapped, filesystem, sealed, credentials } = self.proposal().await?;
         let merged = self.user.map(|user| self.state.merge_answer(user, given.clone(), mapped.as_ref()));
         if let Some((user, merged)) = self.user.zip(merged.as_ref())
@@ -173,6 +177,18 @@ impl Round<'_> {
         let (directory, after_import) = (&self.bounds.name, self.bounds.after_import.as_ref());
         let mut folded = self.all_names().map(|username| name::folded(username.as_str()));
         folded.find_map(|folded| self.state.source_of_deleted_row(directory, after_import, &folded))
+    }
+
+    /// Returns the directory that a lookup's row or source names. A lookup's user would log in without that directory.
+    fn directory_of_row(&self) -> Option<&str> {
+        if !self.bounds.new_users_only {
+            return None;
+        }
+
+        let source = Name::parse(&self.bounds.name).ok();
+        let of_source = source.and_then(|source| self.state.source_directory(&source));
+        let of_row = self.answer.fields["filters"]["checked_by"].as_str();
+        of_row.into_iter().chain(of_source.map(|row| row.directory.as_str())).find(|name| !name.is_empty())
     }
 
     /// Fails if the directory must not create this user. A removed user may have had another of its names.

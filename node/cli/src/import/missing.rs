@@ -38,7 +38,10 @@ pub(super) async fn plan(
     let (mut all, mut going) = (0u64, revocations.in_doubt);
     link.each_enabled(revocations.request_for_enabled(), |user| {
         all += 1;
-        if options.missing == MissingPolicy::Keep || seen.has(&user.username) {
+
+        // Without a row, nothing could drop the edits of an owned user. It would keep what they grant.
+        let has_lasting_edits = revocations.begins_to_own && user.edited_by_hand;
+        if seen.has(&user.username) || (options.missing == MissingPolicy::Keep && !has_lasting_edits) {
             return Ok(());
         }
         going += 1;

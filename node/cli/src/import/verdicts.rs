@@ -87,9 +87,10 @@ impl CheckedRow {
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !is_replaced) else {
             return Ok(());
         };
+        let option = if field == "checked_by" { "--checked-by DIRECTORY or " } else { "" };
         Err(CliError::conflict(format!(
             "{field}: an earlier run imported it for {}, but no column provides it now, so nothing is planned. Pass \
-             --field {field}=COLUMN, or --without {field} to clear it",
+             {option}--field {field}=COLUMN, or --without {field} to clear it",
             self.0.username
         )))
     }

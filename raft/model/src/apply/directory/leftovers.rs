@@ -7,7 +7,7 @@ use crate::command::SettleLeftovers;
 use crate::event::EventKind;
 use crate::{
     CommandOutput, DirectoryShare, DirectoryUser, FieldChange, HookCredentials, KeyFingerprint, MappedGroups, MemberOf,
-    Reply, State, User, UserSpec,
+    Reply, State, Status, User, UserSpec,
 };
 
 /// What a user has from its directory, and not from its row.
@@ -64,6 +64,18 @@ impl State {
         self.lifted_by(user, &user.spec(), &self.without_leftovers(user))
     }
 
+    /// Returns what an undo restores of a user once its directory's answers are forgotten.
+    pub(in crate::apply) fn values_without_answers(&self, user: &User) -> UserSpec {
+        // Restored leftovers would count as an admin's, so the directory could never revoke them.
+        let mut spec = if self.leftovers(user).is_empty() { user.spec() } else { self.without_leftovers(user) };
+
+        // Such a user returns without a row, and without the groups that restricted it.
+        if !user.rules.checked_by.is_empty() && self.creator(user).is_some() {
+            spec.status = Status::Disabled;
+        }
+        spec
+    }
+
     /// Returns the user's own values without its leftovers. The home in force stays, because the files are there.
     fn without_leftovers(&self, user: &User) -> UserSpec {
         let Leftovers { groups, keys } = self.leftovers(user);
@@ -90,10 +102,11 @@ pub(in crate::apply) fn settle(scope: &mut Scope<'_>, command: &SettleLeftovers)
     if leftovers.is_empty() {
         return Ok(CommandOutput::Revision(user.revision));
     }
-    scope.state.check_not_owned(&user, "username")?;
 
     let mut done = CommandOutput::Revision(scope.index);
     if command.adopts {
+        scope.state.check_not_owned(&user, "username")?;
+
         let before = Some(user.rules.checked_by.clone()).shown();
         let change = FieldChange { field: "groups_and_keys_of".into(), before, after: None::<String>.shown() };
         scope.event(EventKind::UserUpdated { username: username.clone(), changes: vec![change] });

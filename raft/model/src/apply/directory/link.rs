@@ -54,11 +54,12 @@ pub(super) fn replace(scope: &mut Scope<'_>, row: &DirectoryLink) -> Reply {
     if let Some(other) =
         scope.state.linked_name(&row.directory, &row.entry).filter(|name| **name != row.username).cloned()
     {
-        if scope.state.user(&other).is_some() {
-            return Err(validate::invalid(
-                "username",
-                format_args!("the entry is user {other}: delete that user first"),
-            ));
+        if let Some(user) = scope.state.user(&other) {
+            let advice = match scope.state.owner_of(user) {
+                Some(_) => "take that user over and delete it first, or let the row keep that name",
+                None => "delete that user first",
+            };
+            return Err(validate::invalid("username", format_args!("the entry is user {other}: {advice}")));
         }
         write(scope, &DirectoryLink { username: other, entry: String::new(), ..row.clone() });
     }

@@ -34,9 +34,11 @@ pub(super) fn user(
     let secret_name = SealedSecret::name_for(username);
     let former_secret = secret::read(scope, &secret_name);
     let has_other_values = spec.groups != wanted.spec.groups || closed.has_other_than(Party::Import);
+    let owns_users = scope.state.owns_users(&source.name);
+    let earlier = if owns_users { scope.state.values_without_answers(&user) } else { user.spec() };
     let done = change_user::apply(scope, &user, spec)?;
     status::set(scope, username, closed);
-    if scope.state.owns_users(&source.name) {
+    if owns_users {
         super::forget_answers(scope, username);
     }
     super::placement::row_stored(scope, username, &wanted.spec);
@@ -56,7 +58,7 @@ pub(super) fn user(
     {
         standing = ImportState::EditedFrom(Box::new(last.given.clone()));
     }
-    let spec = UserSpec { password_hash: user.password_hash.clone().filter(|_| !kept_password), ..user.spec() };
+    let spec = UserSpec { password_hash: user.password_hash.clone().filter(|_| !kept_password), ..earlier };
     scope.put(Origin {
         username: username.clone(),
         source: source.name.clone(),

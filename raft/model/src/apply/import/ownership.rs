@@ -134,11 +134,19 @@ pub(in crate::apply) fn take_over(scope: &mut Scope<'_>, username: &Username) ->
         status::replace(scope, username, Party::Admin, Status::Disabled);
     }
 
+    // Leftovers would otherwise become the admin's unseen, such as a key that the directory has revoked.
+    if scope.state.leftovers(&user).is_empty() {
+        forget_answers(scope, username);
+    }
+
     scope.remove::<Origin>(username);
     scope.remove::<ImportedValues>(username);
     identity::forget_row(scope, username);
     secret::forget_saved_secrets(scope, &SealedSecret::name_for(username));
-    forget_answers(scope, username);
+
+    // A plan from before the takeover would otherwise still apply, and take the user back.
+    let user = change_user::expect(scope, username, None)?;
+    scope.put(User { revision: scope.index, ..User::clone(&user) });
 
     if scope.remove::<Suspension>(username).is_some() {
         let user = change_user::expect(scope, username, None)?;

@@ -125,13 +125,23 @@ fn restore_user(
     if before.kept_password {
         spec.password_hash.clone_from(&user.password_hash);
     }
+
+    // Whoever else had disabled an owned user has enabled it since. Only the restored row can keep it out.
+    let mut is_status_of_row = matches!(before.standing, ImportState::InStep | ImportState::TakenOver(_));
+    if let ImportState::EditedFrom(row) = &before.standing
+        && scope.state.owner_of(user).is_some()
+    {
+        spec.status = row.status;
+        is_status_of_row = true;
+    }
+
+    let restored_status = spec.status;
     let done = change_user::apply(scope, user, spec).ok()?;
     secret::restore(scope, user, all);
 
     // Of an edited user it is no longer known who had disabled it.
-    let was_in_step = matches!(before.standing, ImportState::InStep | ImportState::TakenOver(_));
-    let party = if was_in_step { Party::Import } else { Party::Admin };
-    status::replace(scope, &user.username, party, before.spec.status);
+    let party = if is_status_of_row { Party::Import } else { Party::Admin };
+    status::replace(scope, &user.username, party, restored_status);
 
     let as_before = |revision| Origin { run: 0, revision, password: before.password, before: None, ..origin.clone() };
     match &before.standing {
