@@ -301,6 +301,7 @@ def test_groups_and_keys_from_the_directory_keep_a_user_out_until_an_admin_decid
             (user, ["partners"], 1) for user in [adopted, dropped]
         ]
         assert found[0]["restricted"] == ["quota_files"]
+        assert node.get("directories/leftovers?directory=corp")["users"] == found
         node.command("directory", "leftovers", "crop", code=2)
 
         node.configure(0, node.localize(RECIPE, ldap))

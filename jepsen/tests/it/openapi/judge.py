@@ -135,6 +135,11 @@ seen.add(("delete", "/directories/edits/{username}"))
 assert expect(200, "GET", "/directories/names/one", "/directories/names/{username}") == []
 expect(400, "POST", "/directories/links/one", "/directories/links/{username}")
 seen.add(("post", "/directories/links/{username}"))
+expect(400, "GET", "/directories/leftovers?directory=corp")
+seen.add(("get", "/directories/leftovers"))
+expect(200, "POST", "/directories/leftovers/one?adopt=false", "/directories/leftovers/{username}")
+expect(400, "DELETE", "/users/one/owner", "/users/{username}/owner")
+seen.add(("delete", "/users/{username}/owner"))
 expect(501, "PUT", "/quotas/users/one/usage", "/quotas/users/{username}/usage")
 seen.add(("put", "/quotas/users/{username}/usage"))
 counters = "/quotas/users/one/transfer-usage", "/quotas/users/{username}/transfer-usage"
