@@ -234,6 +234,38 @@ def test_an_earlier_plan_takes_no_user_back(node, name):
     assert "owned_by_import" not in node.show(name)
 
 
+@pytest.mark.parametrize("quota_files", [1, 2])
+def test_an_earlier_plan_makes_no_retired_source_the_owner(node, name, quota_files):
+    row = {"username": name, "public_keys": node.public_key, "quota_files": 1}
+    node.imports(name, [row], "--owns-users", "--apply")
+    node.cli("user", "update", name, "--disable")
+    node.imports(name, [row | {"quota_files": quota_files}])
+    node.command("import", "unfollow", name)
+
+    node.command("import", "apply", f"{name}.plan", code=0 if quota_files == 1 else CONFLICT)
+
+    assert "owned_by_import" not in node.show(name) and not node.admits_key(name)
+
+
+def test_a_plan_names_a_later_edit_although_its_source_is_the_owner_by_now(node, name):
+    rows = [{"username": user, "password": PASSWORD} for user in [name, f"{name}-edited"]]
+    node.imports(name, rows, *CLEAR, "--apply")
+    node.imports(name, rows, *CLEAR, "--owns-users", "--plan", f"{name}.earlier")
+    node.cli("user", "update", f"{name}-edited", "--max-sessions", "1")
+    node.imports(name, rows[:1], *CLEAR, "--owns-users", "--drop-edits", "--apply")
+
+    assert f"{name}-edited" in node.command("import", "apply", f"{name}.earlier", code=CONFLICT)
+    assert node.show(name)["owned_by_import"] == name
+
+
+def test_an_import_without_users_says_that_its_source_is_no_owner(node, name):
+    node.cli("user", "add", name, "--no-password")
+
+    printed = node.imports(name, [{"username": name, "password": PASSWORD}], *CLEAR, "--owns-users", "--apply")
+
+    assert "repeat --owns-users" in printed and name not in node.cli("import", "list")
+
+
 def test_a_takeover_ends_the_rows_say_and_unfollow_ends_that_of_all_rows(node, name):
     ok(node.rest("POST", "roles", {"name": name}))
     closed, other = f"{name}-closed", f"{name}-other"

@@ -45,6 +45,8 @@ pub struct PlanHeader {
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Ownership {
+    /// Whether the plan begins the ownership. Otherwise the source was the owner already.
+    pub is_new: bool,
     /// The log index at which the plan began. It lacks the edits that were made later.
     pub planned_at: u64,
     /// Whether the operator has agreed to the loss of the edits.

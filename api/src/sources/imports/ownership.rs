@@ -24,12 +24,9 @@ impl Importer<'_> {
         source: &Name,
         planned_at: LogIndex,
     ) -> Result<StepsOutcome, ApiError> {
-        if self.service.local_state().owns_users(source) {
-            return Ok(StepsOutcome::default());
-        }
-
+        // A repeated call must look too, because the first call may have been cut before its second look.
         let mut misfits = self.unplanned_edits(source, planned_at).await?;
-        if misfits.is_empty() {
+        if misfits.is_empty() && !self.service.local_state().owns_users(source) {
             self.set_owner(caller, source, true).await?;
 
             // An edit may have come between the first look and the command. No further one can come now.

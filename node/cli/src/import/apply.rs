@@ -70,10 +70,12 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
     let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
     let records = plan.summary.count_records(WRITTEN);
     if to_create + to_change + records == 0 && !changes_suspensions(plan)? {
+        let begins_to_own = plan.head.ownership.is_some_and(|ownership| ownership.is_new);
+
         // Start no run, so that the previous one can still be undone.
         if follows != 0 {
             let mut last = v1::ImportSource { name: source.clone(), run: follows, ..Default::default() };
-            let misfits = ownership::begin(plan, link, &mut last).await?;
+            let misfits = if begins_to_own { ownership::begin(plan, link, &mut last).await? } else { Vec::new() };
             if !misfits.is_empty() {
                 return Err(outdated(&misfits));
             }
@@ -85,8 +87,12 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
                 Ok(()) => directory::note(plan, link).await?,
             }
         }
-        let owns_users = plan.head.ownership.is_some() && follows != 0;
-        let changes = if owns_users { "no user; the source owns its users" } else { "nothing" };
+
+        let changes = match (begins_to_own, follows) {
+            (false, _) => "nothing",
+            (true, 0) => "nothing; the source has no users yet, so repeat --owns-users with the next import",
+            (true, _) => "no user; the source owns its users",
+        };
         return Ok(Output::done(format!("{source}: the plan changes {changes}")));
     }
     let base = Some(v1::PlanBase { cluster_id, source, follows, sealed_key });

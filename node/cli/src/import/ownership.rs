@@ -134,13 +134,18 @@ pub(super) fn check_consent(plan: &Plan, drop_edits: bool) -> Result<(), CliErro
     }
 }
 
-/// Makes the source the owner, if the plan says so. Returns the users that have been edited since the plan.
+/// Makes the source the owner, if the plan says so. Returns what has changed since the plan was made.
 pub(super) async fn begin(
     plan: &Plan,
     link: &mut RetryingClient,
     run: &mut v1::ImportSource,
 ) -> Result<Vec<String>, CliError> {
     let Some(ownership) = plan.head.ownership else { return Ok(Vec::new()) };
+
+    // After `unfollow`, the plan's rows would replace their users, and enable those whom an admin has disabled.
+    if !ownership.is_new {
+        return Ok(if run.owns_users { Vec::new() } else { vec!["the source no longer owns them".into()] });
+    }
 
     let step = Step::OwnUsers.into();
     link.send(run, v1::AdvanceRunRequest { step, planned_at: ownership.planned_at, ..Default::default() }).await

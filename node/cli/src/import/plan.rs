@@ -68,7 +68,7 @@ impl Job<'_> {
         }
 
         let ownership = self.ownership(&prepared, scope)?;
-        let begins_to_own = ownership.is_some() && !prepared.owns_users;
+        let begins_to_own = ownership.is_some_and(|ownership| ownership.is_new);
         let mut edits = if begins_to_own { DroppedEdits::fetch(link, name).await? } else { DroppedEdits::default() };
         let mut directories = DirectoryNotes::new(self.tried_logins(scope));
 
@@ -213,7 +213,8 @@ impl Job<'_> {
             return Err(CliError::conflict("--owns-users needs this version on every node: finish the upgrade first"));
         }
 
-        let ownership = Ownership { planned_at: prepared.log_index, drop_edits: self.options.drop_edits };
+        let is_new = !prepared.owns_users;
+        let ownership = Ownership { is_new, planned_at: prepared.log_index, drop_edits: self.options.drop_edits };
         Ok((is_asked || prepared.owns_users).then_some(ownership))
     }
 
