@@ -37,12 +37,12 @@ pub(super) async fn run(client: &Client, args: LeftoversArgs) -> Result<Output, 
     }
 
     for user in &users {
-        // The call can be repeated, and one request id cannot serve several users.
+        // The request has no id, because the node would take a second user with the same id for a repeat of the first.
         let username = user.username.clone();
         let request = v1::SettleLeftoversRequest { username, adopt: args.adopt, request_id: String::new() };
         let settled = client.directories().settle_leftovers(request).await.map_err(CliError::from);
-        settled
-            .map_err(|error| error.with_advice(&format!("{} and the users after it are as before", user.username)))?;
+        let advice = format!("the command has stopped at {}: list the leftovers to see who is left", user.username);
+        settled.map_err(|error| error.with_advice(&advice))?;
     }
 
     let done = if args.adopt { "adopted" } else { "dropped" };
