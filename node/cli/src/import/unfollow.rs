@@ -34,7 +34,8 @@ pub(super) async fn run(link: &mut RetryingClient, args: UnfollowArgs) -> Result
         return Err(CliError::not_found(format!("there is no source {source}: see `flotilla import list`")));
     }
 
-    // This fails while a run is open, which holds the directory back too.
+    // This call fails while a run is open. Without it, the command would succeed although that run still keeps the
+    // directory from creating users.
     let request = v1::PreparePlanRequest { source: source.into() };
     let prepared = link.call(async |mut node| node.prepare_plan(request.clone()).await).await?;
     if args.groups_to_directory && !prepared.allows_owners {

@@ -83,7 +83,8 @@ impl State {
         spec.public_keys.retain(|line| !keys.contains(line));
         spec.groups.retain(|one| !groups.contains(one));
 
-        // The directory may only have made one of the row's groups the primary one.
+        // A leftover can be a group of the row that the directory has made the primary one. The user must keep that
+        // group as the row has it.
         let mut imported = self.imported_memberships(user);
         imported.retain(|one| groups.iter().any(|dropped| dropped.group == one.group));
         spec.groups.extend(imported);

@@ -28,7 +28,7 @@ impl State {
                 continue;
             }
 
-            // Two groups can have the same restriction, which only the loss of both lifts.
+            // Two groups can have the same restriction. A check of each group alone would hand over both, and lift it.
             let all = [&handover.handed[..], std::slice::from_ref(one)].concat();
             let mut fields = self.lifted_by_loss(user, std::slice::from_ref(one));
             fields.extend(self.lifted_by_loss(user, &all));

@@ -107,7 +107,7 @@ impl State {
         let imported = self.imported_memberships(user);
         let mut groups = user.groups.clone();
         if self.feature_level() >= CLEARING_RESETS {
-            // The reset has left only those groups of an admin that restrict. The server must not remove them.
+            // An admin's remaining groups restrict. If they counted as the server's, its next answer would remove them.
             groups.retain(|one| has(&last.groups, &one.group));
         }
         groups.retain(|one| has(&last.groups, &one.group) || !has(&imported, &one.group));

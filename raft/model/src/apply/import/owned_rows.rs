@@ -66,7 +66,8 @@ impl State {
     }
 }
 
-fn edited_fields(user: &User, row: &UserSpec) -> Vec<&'static str> {
+/// Returns the fields in which the user differs from `row`, apart from the status and the password.
+pub(super) fn edited_fields(user: &User, row: &UserSpec) -> Vec<&'static str> {
     let mut fields = differing(&user.spec(), row);
     fields.retain(|field| *field != "status");
     fields

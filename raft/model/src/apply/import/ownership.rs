@@ -1,6 +1,6 @@
 //! Lets only an owning source change its users (protocol rule 19.12). All others can only keep such a user out.
 
-use super::merge::differing;
+use super::owned_rows::edited_fields;
 use super::{before_edit, identity, secret};
 use crate::apply::{Scope, change_user, status, validate};
 use crate::change::JsonText;
@@ -41,8 +41,7 @@ impl State {
     pub fn check_owned_edit(&self, user: &User, spec: &UserSpec) -> Result<(), Refusal> {
         let Some(source) = self.owner_of(user) else { return Ok(()) };
 
-        let mut fields = differing(&user.spec(), spec);
-        fields.retain(|field| *field != "status");
+        let mut fields = edited_fields(user, spec);
         if spec.password_hash != user.password_hash {
             fields.push("password");
         }
