@@ -25,6 +25,7 @@ class OwnedStory(Story):
         self.site, self.judge, self.rows, self.accounts = earlier.site, earlier.judge, earlier.rows, earlier.accounts
         self.read_rows: dict[str, Row] = {}
         """The rows that the last round read."""
+        self.takeovers = 0
 
         ldap = self.site.ldap
         server = LDAP_SERVER.format(ldap=ldap).replace("key_attribute = 'description'\n", "")
@@ -46,6 +47,36 @@ class OwnedStory(Story):
     def run_round(self, *options: str) -> None:
         self.site.run_round(f"--set=public_keys={self.site.public_key}", *options)
         self.read_rows = dict(self.rows)
+
+    @step
+    def undo_and_repeat(self) -> None:
+        """The undo may end the ownership and bring edits back, so the next round asks for it again."""
+        self.site.cli("import", "undo", "crm")
+        for name, account in self.accounts.items():
+            if account.closed_by:
+                assert self.site.log_in(name) is None, "an undo opens nothing that an admin or a tenant has closed"
+
+        self.run_round("--owns-users", "--drop-edits")
+
+    @step
+    def take_over_and_back(self, name: str, restriction: str) -> None:
+        row = self.rows.get(name)
+        if name in self.strangers or not self.exists(name) or row is None or row.is_refused:
+            return
+
+        self.site.cli("user", "take-over", name)
+        was_closed = not self.is_open_in_table(name)
+        found = self.log_in(name)
+        if was_closed and found is None:
+            self.accounts[name].closed_by.add("admin")
+
+        assert self.site.set_restriction("admin", name, restriction, is_set=True), "an admin can edit its own user"
+        self.run_round("--overwrite", name)
+
+        # An undo of that run would restore the takeover, which the judge does not know. So another run follows it.
+        self.takeovers += 1
+        self.site.write_row(f"added{self.takeovers}", Row())
+        self.run_round()
 
     @step
     def close(self, who: str, name: str) -> None:

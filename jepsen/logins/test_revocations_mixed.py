@@ -127,6 +127,15 @@ class RandomSteps:
         return "tenant" if has_role(name) and self.chance(0.5) else "admin"
 
 
+class OwnedSteps(RandomSteps):
+    def __init__(self, story, seed):
+        super().__init__(story, seed)
+        self.weights |= {story.undo_and_repeat: 5, self.take_over_and_back: 5}
+
+    def take_over_and_back(self):
+        self.story.take_over_and_back(self.somebody(), self.random.choice(["admin-group", "admin-rule"]))
+
+
 def has_role(name):
     return int(name.removeprefix("user")) % 2 == 1
 
@@ -172,7 +181,7 @@ def test_with_both_switches_a_user_has_the_rights_of_its_row_or_is_kept_out(begi
         steps.take()
 
     story = OwnedStory(earlier)
-    steps = RandomSteps(story, seed)
+    steps = OwnedSteps(story, seed)
     for _ in range(STEPS):
         steps.take()
 

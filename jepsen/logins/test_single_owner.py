@@ -234,6 +234,17 @@ def test_an_earlier_plan_takes_no_user_back(node, name):
     assert "owned_by_import" not in node.show(name)
 
 
+def test_an_undo_restores_a_takeover_and_the_next_round_says_so(node, name):
+    rows = [{"username": name, "public_keys": node.public_key}]
+    node.imports(name, rows, "--owns-users", "--apply")
+    node.command("user", "take-over", name)
+    node.imports(name, rows, "--overwrite", name, "--apply")
+
+    node.command("import", "undo", name)
+
+    assert "revokes nothing" in line_of(node.imports(name, rows, "--apply"), name)
+
+
 @pytest.mark.parametrize("quota_files", [1, 2])
 def test_an_earlier_plan_makes_no_retired_source_the_owner(node, name, quota_files):
     row = {"username": name, "public_keys": node.public_key, "quota_files": 1}
@@ -259,7 +270,7 @@ def test_a_plan_names_a_later_edit_although_its_source_is_the_owner_by_now(node,
 
 
 def test_an_import_without_users_says_that_its_source_is_no_owner(node, name):
-    node.cli("user", "add", name, "--no-password")
+    ok(node.rest("POST", "users", node.record(username=name, filters={"checked_by": ""})))
 
     printed = node.imports(name, [{"username": name, "password": PASSWORD}], *CLEAR, "--owns-users", "--apply")
 
