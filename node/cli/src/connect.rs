@@ -71,6 +71,24 @@ impl Client {
         Client::connect_as(globals, |endpoint| bearer(endpoint, globals)).await
     }
 
+    /// Connects to the first endpoint that is not `node`. Without such an endpoint, it connects as usual.
+    pub(super) async fn connect_to_other_than(node: u64, globals: &Globals) -> Result<Client, CliError> {
+        let endpoints = globals.endpoint.as_deref().unwrap_or(DEFAULT_ENDPOINT);
+        if !endpoints.contains(',') {
+            return Client::connect(globals).await;
+        }
+
+        for address in endpoints.split(',') {
+            let one = Globals { endpoint: Some(address.trim().to_owned()), ..globals.clone() };
+            let Ok(client) = Client::connect(&one).await else { continue };
+            let answer = client.cluster().ping(v1::PingRequest {}).await;
+            if answer.is_ok_and(|answer| answer.into_inner().node != node) {
+                return Ok(client);
+            }
+        }
+        Client::connect(globals).await
+    }
+
     /// Connects with the credential that `bearer` returns for the endpoint.
     pub(super) async fn connect_as(
         globals: &Globals,

@@ -239,7 +239,13 @@ async fn execute(command: AdminCommand, globals: Globals, machine: &Machine) -> 
     if let AdminCommand::Admin(admin::AdminsCommand::ChangePassword(arguments)) = command {
         return own_password::run(arguments, &globals).boxed_local().await;
     }
-    let client = Client::connect(&globals).await?;
+    let client = match &command {
+        // A node refuses to remove itself.
+        AdminCommand::Cluster(cluster::ClusterCommand::Remove { node }) => {
+            Client::connect_to_other_than(*node, &globals).boxed_local().await?
+        }
+        _ => Client::connect(&globals).await?,
+    };
     // The compiler copies an unboxed future into each unit of code that polls it.
     let answer = match command {
         AdminCommand::User(command) => user::run(&client, command, format).boxed_local(),

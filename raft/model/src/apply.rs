@@ -144,6 +144,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::MakeJoinToken(command) => make_join_token::apply(scope, command),
         Command::AdmitNode(command) => admit_node::apply(scope, command),
         Command::RemoveNode(command) => remove_node::apply(scope, command),
+        Command::RemoveMember(command) => remove_node::with_voters(scope, command),
         Command::ResealSecrets(command) => reseal_secrets::apply(scope, command),
         Command::ChangeOfRole(command) => change_of_role::apply(scope, command),
         Command::StorageOpened { name, copy_id } => storage_break::opened(scope, name, *copy_id),

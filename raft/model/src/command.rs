@@ -146,4 +146,5 @@ pub enum Command {
     /// Takes a user from the source that owns it, and leaves it to the admins.
     TakeOverUser(crate::Username),
     SettleLeftovers(SettleLeftovers),
+    RemoveMember(RemoveMember),
 }

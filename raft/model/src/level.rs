@@ -165,3 +165,5 @@ pub const CLEARING_RESETS: u32 = 16;
 pub const NEUTRAL_ROLES: u32 = 16;
 /// The patterns of a tenant's automations have a bound on their total size.
 pub const PATTERN_BYTES: u32 = 16;
+/// A learner can always be removed, and does not count when a voter is removed.
+pub const REMOVES_LEARNERS: u32 = 16;

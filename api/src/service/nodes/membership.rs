@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::MembershipRefusal::NoMajority;
-use flotilla_model::command::{MakeJoinToken, Note, RemoveNode};
-use flotilla_model::level::FEATURE_LEVEL;
+use flotilla_model::command::{MakeJoinToken, Note, RemoveMember, RemoveNode};
+use flotilla_model::level::{FEATURE_LEVEL, REMOVES_LEARNERS};
 use flotilla_model::{Command, CommandId, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
 
@@ -189,7 +189,7 @@ impl Service {
         if self.cluster.status().leader == Some(node) && state.node(node).is_some() {
             self.cluster.transfer(None, TRANSFER_TIMEOUT).await?;
         }
-        let changed = self.change(caller, id, Command::RemoveNode(RemoveNode { node, lost: false })).await?;
+        let changed = self.change_on(caller, id, |state| Ok(self.removal(state, node))).await?;
         let mut notes = vec![match self.rotate_cluster_key(caller).await {
             Ok(()) => "the cluster key was replaced and all secrets were sealed anew: keep a new copy of a node's identity/cluster.key for backups from now on"
                 .to_owned(),
@@ -201,11 +201,18 @@ impl Service {
         Ok(RemovalOutcome { changed, gone, notes })
     }
 
+    fn removal(&self, state: &State, node: NodeId) -> Command {
+        if state.feature_level() < REMOVES_LEARNERS {
+            return Command::RemoveNode(RemoveNode { node, lost: false });
+        }
+        Command::RemoveMember(RemoveMember { node, voters: self.cluster.status().voters })
+    }
+
     /// Checks that the cluster keeps a quorum if `node` is removed. The other live voters must be a majority of all
     /// voters including `node`, because `node` remains a voter until its removal commits.
     ///
-    /// The state machine cannot make this check, because it does not know which members are learners. It checks only
-    /// for a majority of all members.
+    /// The state machine repeats this check for concurrent removals. Below [`REMOVES_LEARNERS`] it does not know the
+    /// learners, and checks only for a majority of all members.
     fn may_remove(&self, state: &State, node: NodeId) -> Result<(), ApiError> {
         let voters = self.cluster.status().voters;
         if voters == [node] {

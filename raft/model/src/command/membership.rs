@@ -35,6 +35,13 @@ pub struct RemoveNode {
     pub lost: bool,
 }
 
+/// Like [`RemoveNode`], from a proposer that knows which members vote. The state does not.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveMember {
+    pub node: NodeId,
+    pub voters: Vec<NodeId>,
+}
+
 /// Replaces secrets with resealed ones, atomically. It is refused if any of them changed since it was read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResealSecrets {

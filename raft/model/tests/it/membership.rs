@@ -157,6 +157,53 @@ fn removals_at_one_time_do_not_add_up_and_who_never_registered_is_no_member() {
     remove(&mut world, 4, false).expect("it never had a vote");
 }
 
+fn remove_member(world: &mut World, node: u64, voters: &[u64]) -> Reply {
+    let voters = voters.iter().copied().map(NodeId).collect();
+    world.run(Command::RemoveMember(RemoveMember { node: NodeId(node), voters }))
+}
+
+fn newest_world(nodes: u64) -> World {
+    let mut world = World::new(nodes);
+    world.run(Command::RaiseFeatureLevel(level::FEATURE_LEVEL)).unwrap();
+    world
+}
+
+#[test]
+fn the_only_learner_can_be_removed_running_or_lost() {
+    let mut running = newest_world(2);
+    remove_member(&mut running, 2, &[1]).unwrap();
+    assert!(running.state.node(NodeId(2)).unwrap().leaving);
+
+    let mut lost = newest_world(2);
+    lost.expire(2).unwrap();
+    remove_member(&mut lost, 2, &[1]).unwrap();
+    assert!(lost.state.was_removed(NodeId(2)));
+}
+
+#[test]
+fn a_lost_learner_does_not_count_against_the_removal_of_a_voter() {
+    let mut world = newest_world(4);
+    world.expire(3).unwrap();
+    world.expire(4).unwrap();
+
+    let needed = MembershipRefusal::NoMajority { node: NodeId(2), alive: 1, members: 3 };
+    assert_eq!(remove_member(&mut world, 2, &[1, 2, 3]), not(needed));
+    remove_member(&mut world, 3, &[1, 2, 3]).unwrap();
+    remove_member(&mut world, 4, &[1, 2]).unwrap();
+}
+
+#[test]
+fn two_learners_that_may_just_be_promoted_are_not_removed_at_once() {
+    let mut world = newest_world(3);
+    remove_member(&mut world, 2, &[1]).unwrap();
+
+    let needed = MembershipRefusal::NoMajority { node: NodeId(3), alive: 1, members: 3 };
+    assert_eq!(remove_member(&mut world, 3, &[1]), not(needed));
+
+    world.expire(2).unwrap();
+    remove_member(&mut world, 3, &[1]).unwrap();
+}
+
 #[test]
 fn another_store_or_a_second_start_under_one_number_does_not_register() {
     let mut world = World::new(1);
