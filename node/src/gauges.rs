@@ -137,8 +137,11 @@ fn accounts(cluster: &dyn Cluster) {
     let state = cluster.state();
     let (mut marked, mut uncertain, mut waiting) = (0u64, 0u64, 0u64);
     for account in state.accounts() {
-        marked += u64::from(account.marked);
-        uncertain += u64::from(account.uncertain);
+        // A wrong counter blocks no upload without a limit, so it must raise no alert.
+        if account.is_limited() {
+            marked += u64::from(account.marked);
+            uncertain += u64::from(account.uncertain);
+        }
         waiting += u64::from(account.has_waiting());
     }
     gauge!("flotilla_quota_marked_accounts").set(marked as f64);

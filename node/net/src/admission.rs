@@ -226,8 +226,10 @@ impl OpenConnection {
         }
 
         let connection = peer.new_connection(local)?;
-        // All clients of an HTTP proxy share its address, so the limit for one address would hold them all.
-        if demanded != Some(AddressHeader::XForwardedFor) {
+        // Many clients share the address of an HTTP proxy, or an exempt one. The limit for one address would drop them.
+        let is_shared =
+            demanded == Some(AddressHeader::XForwardedFor) || peer.admission.penalties.is_exempt(peer.remote.ip());
+        if !is_shared {
             permit.set_source(peer.remote.ip(), rand::random_range(0..100))?;
         }
         Ok(Arrival { connection, first, permit, login_deadline })
