@@ -235,7 +235,7 @@ impl DirectorySection {
     /// Refuses each setting that the directory would ignore. An operator may count on it to keep somebody out.
     fn requirements_of_credentials_only(&self) -> Vec<Requirement> {
         // No other kind can say without a credential whether a person is active, so the row's keys could not work.
-        let Some(ldap) = self.ldap.as_ref().filter(|_| self.kind == DirectoryKind::Ldap) else {
+        let (DirectoryKind::Ldap, Some(ldap)) = (&self.kind, &self.ldap) else {
             return vec![("credentials_only", false, "only ldap takes it")];
         };
 

@@ -46,7 +46,9 @@ impl OmittedFields {
     /// Keeps the groups with which the user's directory restricts it. A script may omit the field only because it knows
     /// of no groups, and the directory would take their loss for an admin's decision.
     pub(crate) fn fill_groups(&self, state: &State, username: &Username, spec: &mut UserSpec) {
-        if let Some(user) = state.user(username).filter(|_| self.groups) {
+        if self.groups
+            && let Some(user) = state.user(username)
+        {
             spec.groups = state.restricting_mapped_groups(user);
         }
     }

@@ -174,7 +174,8 @@ impl Round<'_> {
             return None;
         }
 
-        let (directory, after_import) = (&self.bounds.name, self.bounds.after_import.as_ref());
+        let directory = &self.bounds.name;
+        let after_import = self.bounds.after_import.as_ref();
         let mut folded = self.all_names().map(|username| name::folded(username.as_str()));
         folded.find_map(|folded| self.state.source_of_deleted_row(directory, after_import, &folded))
     }

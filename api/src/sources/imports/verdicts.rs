@@ -155,7 +155,7 @@ impl Importer<'_> {
 
         // The command keeps the stored hash if it fits the row's password. A new hash would end the user's sessions.
         let is_stored_again = owns_users && fields.iter().any(|field| field == "password");
-        let adopted = state.user(username).filter(|_| is_adopted || is_stored_again);
+        let adopted = if is_adopted || is_stored_again { state.user(username) } else { None };
         let mut notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
         notes.extend(note_on_directory(state, username, takes_over).filter(|_| merges));
         if owns_users && state.setup(username).is_some_and(|setup| setup.needs_password) {

@@ -77,7 +77,7 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
             let mut last = v1::ImportSource { name: source.clone(), run: follows, ..Default::default() };
             let misfits = if begins_to_own { ownership::begin(plan, link, &mut last).await? } else { Vec::new() };
             if !misfits.is_empty() {
-                return Err(outdated(&misfits));
+                return Err(outdated(&misfits, 0));
             }
 
             match send_notes(plan, link, &mut last).await {
@@ -173,17 +173,21 @@ async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::Im
         // In any other phase, a second process is applying the same plan and caused these changes.
         if !misfits.is_empty() && run.phase() == Phase::Staging {
             undo::run_until_undone(link, run, Step::Undo).await?;
-            return Err(outdated(&misfits));
+            return Err(outdated(&misfits, run.suspended));
         }
     }
     link.advance(run, Step::Show, Vec::new()).await.map(drop)
 }
 
-fn outdated(misfits: &[String]) -> CliError {
+/// A run sends its suspensions before its checks, and the undo leaves them.
+fn outdated(misfits: &[String], suspended: u64) -> CliError {
     let why = misfits.join("; ");
-    CliError::conflict(format!(
-        "users have changed since the plan was made ({why}). Nothing is imported: make a new plan"
-    ))
+    let mut message =
+        format!("users have changed since the plan was made ({why}). Nothing is imported: make a new plan");
+    if suspended > 0 {
+        message += &format!(". {suspended} users of this source are suspended");
+    }
+    CliError::conflict(message)
 }
 
 /// Sends the plan entries that `step` needs to the cluster, in batches. Returns up to [`MAX_NAMED_USERS`] users that

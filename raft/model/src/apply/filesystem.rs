@@ -9,7 +9,9 @@ use crate::{CommandOutput, Reply, SealedSecret, User};
 
 pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &WithFilesystem) -> Reply {
     validate::sealed(sealed)?;
-    if let Some(user) = scope.state.user(change.username()).filter(|_| !matches!(change, UserChange::Create(_))) {
+    if !matches!(change, UserChange::Create(_))
+        && let Some(user) = scope.state.user(change.username())
+    {
         scope.state.check_not_owned(user, "filesystem")?;
     }
 

@@ -126,9 +126,9 @@ pub(in crate::apply) fn settle(scope: &mut Scope<'_>, command: &SettleLeftovers)
 /// Forgets which groups and keys the directory gave.
 fn forget(scope: &mut Scope<'_>, user: &User) {
     let username = &user.username;
-    let is_created = scope.state.creator(user).is_some();
-    let Some(answer) = scope.get::<DirectoryUser>(username).filter(|_| is_created) else {
-        return import::forget_answers(scope, username);
+    let answer = match scope.get::<DirectoryUser>(username) {
+        Some(answer) if scope.state.creator(user).is_some() => answer,
+        _ => return import::forget_answers(scope, username),
     };
 
     // Without these two records, the user would count as an admin's. A later row could then not disable it.

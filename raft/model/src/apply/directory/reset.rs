@@ -79,8 +79,9 @@ impl State {
     /// Returns the user's own values without the edits that grant.
     pub fn values_after_reset(&self, user: &User) -> ResetValues {
         let mut spec = user.spec();
-        let Some(base) = self.values_without_edits(user).filter(|_| self.feature_level() >= CLEARING_RESETS) else {
-            return ResetValues { spec, restricted: Vec::new() };
+        let base = match self.values_without_edits(user) {
+            Some(base) if self.feature_level() >= CLEARING_RESETS => base,
+            _ => return ResetValues { spec, restricted: Vec::new() },
         };
 
         for one in user.groups.iter().filter(|one| !base.groups.contains(one)) {

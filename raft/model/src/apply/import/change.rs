@@ -58,7 +58,8 @@ pub(super) fn user(
     {
         standing = ImportState::EditedFrom(Box::new(last.given.clone()));
     }
-    let spec = UserSpec { password_hash: user.password_hash.clone().filter(|_| !kept_password), ..earlier };
+    let password_hash = if kept_password { None } else { user.password_hash.clone() };
+    let spec = UserSpec { password_hash, ..earlier };
     scope.put(Origin {
         username: username.clone(),
         source: source.name.clone(),

@@ -37,7 +37,7 @@ impl State {
     /// An edit that the planned `row` has too does not count.
     pub fn dropped_edits(&self, user: &User, row: Option<&UserSpec>) -> DroppedEdits {
         let origin = self.origin(&user.username);
-        let looked_up = self.directory_users.get(&user.username).filter(|_| origin.is_none());
+        let looked_up = if origin.is_none() { self.directory_users.get(&user.username) } else { None };
         let Some(last) = self.last_row(user).or_else(|| looked_up.map(|row| row.given.clone())) else {
             // The edits are older than the record of the source's values.
             return DroppedEdits { fields: vec!["unknown"], restricted: vec!["unknown"], may_have_own_password: false };
