@@ -8,7 +8,7 @@ use flotilla_api::Readiness;
 use flotilla_cluster::Cluster;
 use flotilla_cluster::report::{Certificate, MountFlaw, Space};
 use flotilla_model::ActionSet;
-use flotilla_model::{Automation, JobState};
+use flotilla_model::{Account, Automation, JobState};
 use flotilla_vfs::local::missing_mount_options;
 use metrics::gauge;
 
@@ -135,18 +135,33 @@ fn links(cluster: &dyn Cluster, polled: &Polled) {
 
 fn accounts(cluster: &dyn Cluster) {
     let state = cluster.state();
-    let (mut marked, mut uncertain, mut waiting) = (0u64, 0u64, 0u64);
-    for account in state.accounts() {
-        // A wrong counter blocks no upload without a limit, so it must raise no alert.
-        if account.is_limited() {
-            marked += u64::from(account.marked);
-            uncertain += u64::from(account.uncertain);
+    let counts = QuotaCounts::of(state.accounts().map(|account| &**account));
+    gauge!("flotilla_quota_marked_accounts").set(counts.marked as f64);
+    gauge!("flotilla_quota_uncertain_accounts").set(counts.uncertain as f64);
+    gauge!("flotilla_quota_waiting_accounts").set(counts.waiting as f64);
+}
+
+/// The numbers of accounts whose quota needs attention.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct QuotaCounts {
+    marked: u64,
+    uncertain: u64,
+    waiting: u64,
+}
+
+impl QuotaCounts {
+    fn of<'a>(accounts: impl Iterator<Item = &'a Account>) -> QuotaCounts {
+        let mut counts = QuotaCounts::default();
+        for account in accounts {
+            // A wrong counter blocks no upload without a limit, so it must raise no alert.
+            if account.is_limited() {
+                counts.marked += u64::from(account.marked);
+                counts.uncertain += u64::from(account.uncertain);
+            }
+            counts.waiting += u64::from(account.has_waiting());
         }
-        waiting += u64::from(account.has_waiting());
+        counts
     }
-    gauge!("flotilla_quota_marked_accounts").set(marked as f64);
-    gauge!("flotilla_quota_uncertain_accounts").set(uncertain as f64);
-    gauge!("flotilla_quota_waiting_accounts").set(waiting as f64);
 }
 
 fn space(name: &str, path: &Path) -> Option<Space> {
@@ -182,4 +197,22 @@ fn peer_certificate(file: &Path) -> Option<Certificate> {
     let expires = validity.not_after.timestamp();
     gauge!("flotilla_certificate_expires_seconds", "certificate" => "peer").set(expires as f64);
     Some(Certificate::from_seconds("peer", validity.not_before.timestamp(), expires))
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_model::{AccountId, Root, StorageName};
+
+    use super::*;
+
+    #[test]
+    fn only_a_home_with_a_limit_counts_for_the_quota_alerts() {
+        let root = Root::new(StorageName::parse("files").unwrap(), "home").unwrap();
+        let unlimited = Account { marked: true, uncertain: true, ..Account::new(AccountId(1), root, 1) };
+        let limited = Account { limited_users: 1, ..unlimited.clone() };
+
+        let counts = QuotaCounts::of([&unlimited, &limited].into_iter());
+
+        assert_eq!(counts, QuotaCounts { marked: 1, uncertain: 1, waiting: 0 });
+    }
 }

@@ -82,3 +82,19 @@ async fn connections_beyond_the_startups_are_dropped_and_logins_make_room() {
     eventually("their places are free", || world.handle.connections() == logged_in.len()).await;
     client::logged_in(&world).await;
 }
+
+#[tokio::test]
+async fn a_crowd_from_an_exempt_address_loses_no_connection() {
+    let world = World::with(|config| config.limits = Limits { startups_per_source: 100, ..without_timers() }).await;
+
+    let mut crowd = Vec::new();
+    for _ in 0..200 {
+        let mut stream = TcpStream::connect(world.address()).await.unwrap();
+        let mut greeting = [0; 4];
+        stream.read_exact(&mut greeting).await.unwrap();
+        assert_eq!(&greeting, b"SSH-");
+        crowd.push(stream);
+    }
+
+    client::logged_in(&world).await;
+}
