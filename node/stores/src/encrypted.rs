@@ -84,6 +84,10 @@ impl Storage for EncryptedStorage {
         Err(VfsError::StorageRefused(why.into()))
     }
 
+    async fn check_bucket(&self) -> VfsResult<()> {
+        self.inner.check_bucket().await
+    }
+
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()> {
         let storage_id = [&marker.storage_id, Marker::ENCRYPTED, &self.passphrase.proof(&marker.storage_id)].concat();
         self.inner.write_marker(&Marker { storage_id, ..marker.clone() }).await

@@ -117,12 +117,16 @@ impl Storage for ObjectStorage {
         Ok(Some(marker))
     }
 
+    async fn check_bucket(&self) -> VfsResult<()> {
+        self.shared.store.check_bucket(&self.shared.options.prefix, &NoGuard::shared()).await
+    }
+
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()> {
         let (store, guard) = (&self.shared.store, &NoGuard::shared());
         if self.read_marker().await?.is_some() {
             return Err(VfsError::Exists);
         }
-        store.save(&self.marker_key().await?, serde_json::json!(marker).to_string().into(), guard).await
+        store.save_new(&self.marker_key().await?, serde_json::json!(marker).to_string().into(), guard).await
     }
 
     fn is_mounted(&self) -> bool {

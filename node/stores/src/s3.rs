@@ -154,6 +154,18 @@ impl Store for S3 {
         self.write_request(Method::PUT, key).body(data).send(self, guard).await?.confirmed_etag().map(drop)
     }
 
+    async fn save_new(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        let request = self.write_request(Method::PUT, key).header("if-none-match", "*").body(data.clone());
+        let response = request.send(self, guard).await?;
+
+        match response.status {
+            412 => Err(VfsError::Exists),
+            // Some stores refuse a condition that they do not implement.
+            400 | 501 => self.save(key, data, guard).await,
+            _ => response.confirmed_etag().map(drop),
+        }
+    }
+
     async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         StoreRequest::new(Method::DELETE, key).send(self, guard).await?.unless(&[404]).map(drop)
     }

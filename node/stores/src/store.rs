@@ -213,6 +213,10 @@ pub trait Store: Send + Sync + 'static {
     async fn internal_prefix(&self, root: &str, _guard: &GuardRef) -> VfsResult<String> {
         Ok(format!("{root}{INTERNAL_DIR}/"))
     }
+    /// Fails if the bucket that `prefix` names is missing. A store needs this only if [`Self::load`] does not fail then.
+    async fn check_bucket(&self, _prefix: &str, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
     /// Creates any container or folders needed to store files below the prefix.
     async fn prepare(&self, _prefix: &str, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
@@ -268,6 +272,10 @@ pub trait Store: Send + Sync + 'static {
     async fn load(&self, key: &str, guard: &GuardRef) -> VfsResult<Option<Bytes>>;
     async fn save(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()>;
     async fn erase(&self, key: &str, guard: &GuardRef) -> VfsResult<()>;
+    /// Like [`Self::save`], but fails with [`VfsError::Exists`] if the key is taken and the store can tell.
+    async fn save_new(&self, key: &str, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        self.save(key, data, guard).await
+    }
 
     async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()>;
     /// Removes a folder. It is up to the caller to check that the folder is empty.

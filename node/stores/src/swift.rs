@@ -76,6 +76,14 @@ impl Store for Swift {
         Ok(format!("{root}{name}/"))
     }
 
+    async fn check_bucket(&self, prefix: &str, guard: &GuardRef) -> VfsResult<()> {
+        let container = prefix.split('/').next().unwrap_or_default();
+        if !container.is_empty() && self.head(container, guard).await?.is_none() {
+            return Err(VfsError::StorageRefused(format!("the container {container} does not exist")));
+        }
+        Ok(())
+    }
+
     async fn prepare(&self, prefix: &str, guard: &GuardRef) -> VfsResult<()> {
         match prefix.split_once('/') {
             Some((container, _)) if self.head(container, guard).await?.is_none() => {

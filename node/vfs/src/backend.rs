@@ -161,6 +161,10 @@ pub trait Storage: Send + Sync + 'static {
     /// Reads the marker file that identifies the storage. Returns `None` if it is missing. The caller must then decide
     /// whether the folder is new or a share is not mounted.
     async fn read_marker(&self) -> VfsResult<Option<Marker>>;
+    /// Fails if the storage's bucket is missing, where [`Self::read_marker`] cannot tell that from a missing marker.
+    async fn check_bucket(&self) -> VfsResult<()> {
+        Ok(())
+    }
     /// Durably creates the marker file that identifies the storage. Fails with [`VfsError::Exists`] if it exists.
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()>;
     /// Returns a number that is the same on all nodes, and differs on a copy of the storage. Returns `None` if this kind
