@@ -30,6 +30,7 @@ pub use readiness::Readiness;
 pub use requests::{HTTPD, REQUESTS};
 pub use rest::openapi;
 pub use server::{ApiServer, Config, ServerCertificate, Tls, TlsError, TlsMaterial};
+pub use service::nodes::join_settings::{JoinSettings, read_node_names};
 pub use service::nodes::vault::{HostKeyChange, HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
 pub use service::records::filesystem::{FilesystemError, Filesystems, WithSecret};
 pub use service::{Caller, Service};

@@ -149,6 +149,7 @@ pub struct Service {
     local_logins: local_logins::LocalLogins,
     /// Performs the operations that need the cluster's secret keys. It is `None` only in tests.
     vault: Option<Arc<dyn vault::Vault>>,
+    join: crate::JoinSettings,
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
     /// The node's session core. It is `None` only in tests.
     pub(crate) core: Option<Arc<flotilla_session::Core>>,
@@ -182,6 +183,7 @@ impl Service {
             throttle: Arc::default(),
             local_logins: local_logins::LocalLogins::default(),
             vault: None,
+            join: crate::JoinSettings::default(),
             filesystems: None,
             core: None,
             ftp: None,
@@ -218,6 +220,10 @@ impl Service {
 
     pub fn with_vault(self, vault: Arc<dyn vault::Vault>) -> Service {
         Service { vault: Some(vault), ..self }
+    }
+
+    pub fn with_join(self, join: crate::JoinSettings) -> Service {
+        Service { join, ..self }
     }
 
     /// Returns the list of addresses that this node has temporarily banned from admin logins.

@@ -1,9 +1,11 @@
 //! Admits new nodes to the cluster, and manages the cluster's keys. Both tasks need the cluster key, which encrypts the
 //! secrets in the Raft log.
 
+mod join_policy;
 #[cfg(test)]
 mod tests;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,14 +15,15 @@ use aws_lc_rs::hmac;
 use flotilla_api::{HostKeyChange, HostKeyView, PasswordMarker, Vault, VaultError};
 use flotilla_auth::algorithms::RSA_RISK;
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
-use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
-use flotilla_model::level::FEATURE_LEVEL;
+use flotilla_model::command::{AdmitNode, NewNode, PutSecret, ResealSecrets};
+use flotilla_model::level::{FEATURE_LEVEL, JOIN_SECRETS};
 use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
 use flotilla_raft::roster::{Voucher, voucher_message};
-use flotilla_raft::{Handle, JOIN_VERSION, JoinHandler, JoinRequest, JoinResponse, Welcome, pki};
+use flotilla_raft::{Handle, JOIN_VERSION, JoinHandler, JoinRequest, JoinResponse, JoinSecret, Welcome, pki};
 use flotilla_ssh::KeyType;
 use sha2::{Digest, Sha256};
 
+pub use self::join_policy::JoinPolicy;
 use crate::bootstrap::{CA_KEY, HOST_KEYS, parse_host_keys};
 use crate::identity::Identity;
 use crate::secrets::{Keyring, new_cluster_key};
@@ -39,6 +42,8 @@ pub struct ClusterAuthority {
     pub keyring: Arc<Keyring>,
     pub certificate_life: Duration,
     pub ca_fingerprint: [u8; 32],
+    /// The rules of the `[join]` section, if the node has one.
+    pub join_policy: Option<JoinPolicy>,
 }
 
 pub fn wall_ms() -> u64 {
@@ -71,7 +76,6 @@ impl ClusterAuthority {
     }
 
     fn check(&self, request: &JoinRequest) -> Result<(), String> {
-        let own = &self.identity.member.cluster_id;
         if request.version != JOIN_VERSION {
             return Err(format!(
                 "this cluster speaks version {JOIN_VERSION} of the join call, not {}: use its program's version ({})",
@@ -79,15 +83,12 @@ impl ClusterAuthority {
                 env!("CARGO_PKG_VERSION")
             ));
         }
-        if request.cluster_id != *own {
-            return Err(format!("the token is of cluster {}, this is cluster {own}", request.cluster_id));
-        }
         let here = wall_ms();
         if request.wall_ms.abs_diff(here) > MAX_CLOCK_SKEW_MS {
             let seconds = request.wall_ms.abs_diff(here) / 1_000;
             let way = if request.wall_ms > here { "ahead of" } else { "behind" };
             return Err(format!(
-                "this machine's clock is {seconds} s {way} the cluster's: set it (NTP) and join again with the same token"
+                "this machine's clock is {seconds} s {way} the cluster's: set it (NTP) and run the same command again"
             ));
         }
         Ok(())
@@ -96,6 +97,12 @@ impl ClusterAuthority {
     /// Checks that the request's join token exists, without writing to the Raft log. Joining nodes are unauthenticated,
     /// so a wrong token must not be able to grow the log.
     async fn known_token(&self, request: &JoinRequest) -> Result<(), JoinResponse> {
+        let own = &self.identity.member.cluster_id;
+        if request.cluster_id != *own {
+            let why = format!("the token is of cluster {}, this is cluster {own}", request.cluster_id);
+            return Err(JoinResponse::Refused { why, again: false });
+        }
+
         let hash: [u8; 32] = Sha256::digest(&request.secret).into();
         let known = || {
             let state = self.handle.state();
@@ -125,7 +132,7 @@ impl ClusterAuthority {
 
         // This node may not have applied the latest rise yet.
         if let Err(error) = self.handle.barrier(ADMIT_TIMEOUT).await {
-            let why = format!("{error}; the same token may be tried again");
+            let why = format!("{error}; the join may be tried again");
             return Err(JoinResponse::Refused { why, again: true });
         }
 
@@ -138,26 +145,52 @@ impl ClusterAuthority {
 
         let why = format!(
             "the cluster needs feature level {needed}, and this machine's program supports at most {offered}: \
-             install the cluster's version ({}) and join again with the same token",
+             install the cluster's version ({}) and run the same command again",
             env!("CARGO_PKG_VERSION")
         );
         Err(JoinResponse::Refused { why, again: false })
     }
 
-    async fn admit(&self, request: &JoinRequest) -> Result<NodeId, JoinResponse> {
-        let command = AdmitNode {
-            token_hash: Sha256::digest(&request.secret).into(),
-            public_key: request.public_key.clone(),
-            name: request.name.clone(),
-            peer_address: request.peer_address.clone(),
-            admin_address: request.admin_address.clone(),
-            sftp_address: request.sftp_address.clone(),
-        };
-        let actor = format!("join of {}", request.name.chars().take(64).collect::<String>());
+    async fn with_token(&self, request: &JoinRequest) -> Result<Welcome, JoinResponse> {
+        self.check(request).map_err(|why| JoinResponse::Refused { why, again: false })?;
+        self.known_token(request).await?;
+
+        let command = AdmitNode { token_hash: Sha256::digest(&request.secret).into(), node: new_node(request) };
+        self.admit(request, Command::AdmitNode(command), &actor(request)).await
+    }
+
+    async fn with_secret(&self, request: &JoinRequest, from: SocketAddr) -> Result<Welcome, JoinResponse> {
+        self.check(request).map_err(|why| JoinResponse::Refused { why, again: false })?;
+
+        let later = |why| JoinResponse::Refused { why, again: true };
+        let policy = self.join_policy.as_ref().ok_or_else(|| later("that node has no join secret".to_owned()))?;
+        policy.check_name(request, &self.handle.state()).await.map_err(later)?;
+        if self.handle.state().feature_level() < JOIN_SECRETS {
+            return Err(later(
+                "the secret needs this version on every node: finish the upgrade, or use a token".into(),
+            ));
+        }
+
+        let actor = format!("{} with the secret from {}", actor(request), from.ip().to_canonical());
+        self.admit(request, Command::AdmitWithSecret(new_node(request)), &actor).await
+    }
+
+    async fn admit(&self, request: &JoinRequest, command: Command, actor: &str) -> Result<Welcome, JoinResponse> {
+        let later = |why| JoinResponse::Refused { why, again: true };
+        self.check_level(request).await?;
+        if let Some(policy) = &self.join_policy {
+            policy.check_markers(&self.handle.state()).map_err(later)?;
+        }
+
+        let node = self.submit_admission(command, actor).await?;
+        self.welcome(node, request).map_err(|error| later(format!("{error:#}")))
+    }
+
+    async fn submit_admission(&self, command: Command, actor: &str) -> Result<NodeId, JoinResponse> {
         let id = CommandId::Request(new_request_id());
-        let submitted = self.handle.submit(id, &actor, Command::AdmitNode(command), ADMIT_TIMEOUT).await;
+        let submitted = self.handle.submit(id, actor, command, ADMIT_TIMEOUT).await;
         let again = |why: String| JoinResponse::Refused { why, again: true };
-        match submitted.map_err(|error| again(format!("{error}; the same token may be tried again")))?.reply {
+        match submitted.map_err(|error| again(format!("{error}; the join may be tried again")))?.reply {
             Ok(CommandOutput::Admitted { node }) => Ok(node),
             Ok(other) => Err(again(format!("an unexpected answer: {other:?}"))),
             Err(refusal) => Err(JoinResponse::Refused { why: refusal.to_string(), again: false }),
@@ -180,6 +213,27 @@ impl ClusterAuthority {
     }
 }
 
+fn new_node(request: &JoinRequest) -> NewNode {
+    NewNode {
+        public_key: request.public_key.clone(),
+        name: request.name.clone(),
+        peer_address: request.peer_address.clone(),
+        admin_address: request.admin_address.clone(),
+        sftp_address: request.sftp_address.clone(),
+    }
+}
+
+fn actor(request: &JoinRequest) -> String {
+    format!("join of {}", request.name.chars().take(64).collect::<String>())
+}
+
+fn response(admitted: Result<Welcome, JoinResponse>) -> JoinResponse {
+    match admitted {
+        Ok(welcome) => JoinResponse::Welcome(Box::new(welcome)),
+        Err(refused) => refused,
+    }
+}
+
 /// Returns advice for the operator after a node has joined. There is advice only if the cluster now has an odd number
 /// of voters and exactly one non-voting node.
 ///
@@ -194,23 +248,15 @@ fn after_join(voters: usize, nodes: usize) -> Vec<String> {
 #[async_trait]
 impl JoinHandler for ClusterAuthority {
     async fn join(&self, request: JoinRequest) -> JoinResponse {
-        if let Err(why) = self.check(&request) {
-            return JoinResponse::Refused { why, again: false };
-        }
-        if let Err(refused) = self.known_token(&request).await {
-            return refused;
-        }
-        if let Err(refused) = self.check_level(&request).await {
-            return refused;
-        }
-        let node = match self.admit(&request).await {
-            Ok(node) => node,
-            Err(refused) => return refused,
-        };
-        match self.welcome(node, &request) {
-            Ok(welcome) => JoinResponse::Welcome(Box::new(welcome)),
-            Err(error) => JoinResponse::Refused { why: format!("{error:#}"), again: true },
-        }
+        response(self.with_token(&request).await)
+    }
+
+    async fn join_secret(&self) -> Option<JoinSecret> {
+        self.join_policy.as_ref()?.secret().await
+    }
+
+    async fn join_with_secret(&self, request: JoinRequest, from: SocketAddr) -> JoinResponse {
+        response(self.with_secret(&request, from).await)
     }
 
     fn store_key(&self, key: &str) -> std::io::Result<()> {

@@ -9,6 +9,7 @@ pub mod directory;
 mod frozen;
 mod ftp;
 mod history;
+mod join;
 mod layers;
 mod literal_values;
 mod new_file;
@@ -43,6 +44,7 @@ use serde::{Deserialize, Serialize};
 pub use self::actions::{ActionsSection, KNOWN_ACTIONS};
 pub use self::check::misread_values;
 pub use self::ftp::{FtpSection, FtpTlsSection};
+pub use self::join::JoinSection;
 pub use self::layers::Layers;
 #[cfg(test)]
 use self::layers::Origin;
@@ -64,6 +66,7 @@ pub struct Config {
     pub node: NodeSection,
     #[serde(default)]
     pub peers: PeersSection,
+    pub join: Option<JoinSection>,
     #[serde(default)]
     pub sftp: SftpSection,
     pub ftp: Option<FtpSection>,

@@ -263,6 +263,7 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
     let local = |port: u16| std::net::SocketAddr::from(([127, 0, 0, 1], port));
     Ok(Config {
         directory: Vec::new(),
+        join: None,
         receiver: Vec::new(),
         mail: None,
         rules: Default::default(),

@@ -1,8 +1,11 @@
 //! `flotilla init`, which creates a cluster and the data folder of its first node.
 
+mod contacts;
+mod existing_cluster;
 mod join;
 mod machine;
 mod next_steps;
+mod secret_join;
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -38,6 +41,9 @@ pub struct InitArgs {
     /// Goes on without these settings of that file, although they may restrict access.
     #[arg(long, value_name = "SETTINGS", value_delimiter = ',', requires = "from")]
     accept_loss: Vec<String>,
+    /// Creates the cluster only if no node answers at join.contacts, and every storage answers that it has no marker.
+    #[arg(long)]
+    if_new: bool,
 }
 
 impl InitArgs {
@@ -87,6 +93,9 @@ pub fn init(arguments: InitArgs) -> Result<()> {
         make_private_folder(data)
     })?;
     prepared.make_default_folder()?;
+    if arguments.if_new {
+        owner::block_on(data, existing_cluster::rule_out(config)).context("not creating a cluster")?;
+    }
     if let Some(url) = &translation.database_url {
         replace_private(&arguments.url_file(), format!("{url}\n").as_bytes())?;
     }

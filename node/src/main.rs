@@ -15,6 +15,7 @@ mod health;
 mod hook;
 mod identity;
 mod init;
+mod join_secret;
 mod join_token;
 mod listener_tls;
 mod machine;
@@ -61,7 +62,7 @@ enum Command {
     Dev(dev::DevArgs),
     /// Creates a cluster with this machine as its first node: data folder, CA, keys and first admin token.
     Init(init::InitArgs),
-    /// Adds this machine to a cluster, with a token from `flotilla cluster token`.
+    /// Adds this machine to a cluster, with a token from `flotilla cluster token` or with the join secret.
     Join(init::JoinArgs),
     /// Runs a node.
     Serve(serve::ServeArgs),

@@ -19,7 +19,7 @@ use flotilla_auth::secret_file;
 use flotilla_stores::*;
 use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
 
-use crate::config::{StorageSection, StoresSection};
+use crate::config::{Config, StorageSection, StoresSection};
 pub use location::Location;
 pub use user_stores::UserStores;
 
@@ -58,6 +58,13 @@ impl Stores {
         self.clients.get_or_init(make).as_ref().map_err(|error| {
             format!("endpoint: it needs the system's CA certificates (package ca-certificates): {error}")
         })
+    }
+
+    /// Opens all configured storages.
+    pub fn all(&self, config: &Config) -> Result<Vec<Arc<dyn Storage>>, String> {
+        let mut storages = self.folders(&config.storage, config.sftp.umask())?;
+        storages.extend(self.configured(&config.storage)?);
+        Ok(storages)
     }
 
     /// Opens the storages that are folders on a file system. A folder that is unavailable is not served, but is retried

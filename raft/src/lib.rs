@@ -37,7 +37,10 @@ mod witness;
 pub use config::{Config, PeerAddress, Route, StoreChoice, Timing};
 pub use folder::FolderError;
 pub use handle::Handle;
-pub use net::{JOIN_VERSION, JoinError, JoinHandler, JoinRequest, JoinResponse, Welcome, join};
+pub use net::{
+    JOIN_VERSION, JoinError, JoinHandler, JoinRequest, JoinResponse, JoinSecret, Presence, ProvenResponse,
+    SecretJoinError, Welcome, find_node, join, join_with_secret,
+};
 pub use node::RaftNode;
 pub use recover::{RecoverError, RecoveryReport, recover};
 pub use restore::{LOST_AND_FOUND, restore_folder};

@@ -23,7 +23,8 @@ pub use connect::reach;
 pub use factory::NetworkFactory;
 pub use hello::HelloContext;
 pub use join::{
-    JoinError, JoinHandler, JoinHandlerSlot, JoinRequest, JoinResponse, VERSION as JOIN_VERSION, Welcome, join,
+    JoinError, JoinHandler, JoinHandlerSlot, JoinRequest, JoinResponse, JoinSecret, Presence, ProvenResponse,
+    SecretJoinError, VERSION as JOIN_VERSION, Welcome, find_node, join, join_with_secret,
 };
 pub use messages::{ManageRequest, ManageResponse};
 pub use peers::Peers;

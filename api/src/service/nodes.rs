@@ -3,6 +3,7 @@
 pub mod backups;
 pub mod cluster;
 pub(super) mod host_keys;
+pub mod join_settings;
 pub mod membership;
 pub mod monitor;
 mod storages;

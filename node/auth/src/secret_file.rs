@@ -24,7 +24,8 @@ pub fn read_passphrase(key: &str, file: &Path) -> Result<String> {
     }
 }
 
-fn bytes(key: &str, file: &Path) -> Result<Vec<u8>> {
+/// Like [`read`], for a secret that need not be text.
+pub fn bytes(key: &str, file: &Path) -> Result<Vec<u8>> {
     check(key, file)?;
     let mut bytes = Vec::new();
     let read = std::fs::File::open(file).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes));

@@ -41,7 +41,14 @@ impl Founder {
         let ca_fingerprint = pki::fingerprint(&identity.ca_pem).unwrap();
         let certificate_life = Duration::from_secs(3_600);
         Founder {
-            authority: ClusterAuthority { handle, identity, keyring, certificate_life, ca_fingerprint },
+            authority: ClusterAuthority {
+                handle,
+                identity,
+                keyring,
+                certificate_life,
+                ca_fingerprint,
+                join_policy: None,
+            },
             raft,
             _folder: folder,
         }

@@ -33,6 +33,9 @@ impl<'a> ProblemCollector<'a> {
 pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     peers(config, &mut found);
+    if let Some(join) = &config.join {
+        join.check(&mut found);
+    }
     storages(config, &mut found);
     super::directory::check(config, &mut found);
     super::notifier::check(config, &mut found);

@@ -38,6 +38,9 @@ pub fn check_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
 pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     data(config, &mut found);
+    if let Some(join) = &config.join {
+        join.check_files(&mut found);
+    }
     for (key, address) in addresses::listeners(config) {
         // Use port 0, because the running service may hold the configured port.
         if let Err(error) = TcpListener::bind((address.ip(), 0)) {

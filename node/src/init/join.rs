@@ -11,6 +11,7 @@ use flotilla_api::join_token::JoinToken;
 use flotilla_raft::{JOIN_VERSION, JoinError, JoinRequest, JoinResponse, Welcome, pki};
 
 use super::machine::MachineArgs;
+use super::secret_join::SecretJoin;
 use super::{how_to_start, make_private_folder, next_steps, node_name};
 use crate::config::Config;
 use crate::identity::{Identity, Member, NewIdentity, replace_private};
@@ -30,14 +31,20 @@ const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 pub struct JoinArgs {
     /// The token from `flotilla cluster token`, or - to read it from standard input. Prefer -, because other users of
     /// this machine can see arguments.
-    #[arg(required_unless_present = "join_token_file")]
+    #[arg(required_unless_present_any = ["join_token_file", "with_secret"])]
     token: Option<String>,
     /// File that holds the join token; - is standard input.
     #[arg(long, value_name = "FILE", conflicts_with = "token")]
     join_token_file: Option<PathBuf>,
+    /// Joins with the secret in join.secret_file, in place of a token.
+    #[arg(long, conflicts_with_all = ["token", "join_token_file"])]
+    with_secret: bool,
+    /// How many seconds a join with the secret keeps trying. Default: 30.
+    #[arg(long, requires = "with_secret", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    timeout: Option<u64>,
     #[command(flatten)]
     machine: MachineArgs,
-    /// Peer address of the node to contact, instead of those in the token.
+    /// Peer address of the node to contact, instead of those in the token or in join.contacts.
     #[arg(long)]
     contact: Vec<String>,
 }
@@ -52,19 +59,19 @@ impl JoinArgs {
 }
 
 pub async fn join(arguments: JoinArgs) -> Result<()> {
-    let token = arguments.token()?;
+    let token = if arguments.with_secret { None } else { Some(arguments.token()?) };
     arguments.machine.require_peer()?;
     let prepared = arguments.machine.prepare(None)?;
     let config = &prepared.config;
     addresses::check_own(config)?;
-    let contacts = if arguments.contact.is_empty() { token.addresses.clone() } else { arguments.contact.clone() };
-    let is_loopback = |contact: &String| contact.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
-    if contacts.iter().all(is_loopback) && !is_loopback(&config.peers.address()) {
-        eprintln!("warning: the cluster listens only on loopback. Set peers.listen there, and make a new token");
-    }
-    let welcome = owner::block_on(&config.node.data, join_folder(config, &token, &contacts))?;
+
+    let (cluster_id, welcome) = match token {
+        Some(token) => with_token(&arguments, config, token)?,
+        None => owner::block_on(&config.node.data, with_secret(&arguments, config))?,
+    };
     prepared.commit(&arguments.machine.config)?;
-    eprintln!("joined cluster {} as node {}", token.cluster_id, welcome.node);
+
+    eprintln!("joined cluster {cluster_id} as node {}", welcome.node);
     for note in &welcome.notes {
         eprintln!("note: {note}");
     }
@@ -74,30 +81,69 @@ pub async fn join(arguments: JoinArgs) -> Result<()> {
     Ok(())
 }
 
+/// Returns the cluster's id and its welcome.
+fn with_token(arguments: &JoinArgs, config: &Config, token: JoinToken) -> Result<(String, Welcome)> {
+    let contacts = if arguments.contact.is_empty() { &token.addresses } else { &arguments.contact };
+    let is_loopback = |contact: &String| contact.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
+    if contacts.iter().all(is_loopback) && !is_loopback(&config.peers.address()) {
+        eprintln!("warning: the cluster listens only on loopback. Set peers.listen there, and make a new token");
+    }
+
+    let welcome = owner::block_on(&config.node.data, join_folder(config, &token, contacts))?;
+    Ok((token.cluster_id, welcome))
+}
+
+/// Returns the cluster's id and its welcome.
+async fn with_secret(arguments: &JoinArgs, config: &Config) -> Result<(String, Welcome)> {
+    let section = config.join.clone().unwrap_or_default();
+    let secret_file = section.secret_file.as_deref().context("--with-secret needs join.secret_file")?;
+    let contacts = if arguments.contact.is_empty() { &section.contacts } else { &arguments.contact };
+    ensure!(!contacts.is_empty(), "--with-secret needs the nodes' peer addresses in join.contacts or --contact");
+
+    let (key_pem, request) = prepare_folder(config)?;
+    let time = arguments.timeout.map_or(JOIN_TIMEOUT, Duration::from_secs);
+    let (cluster_id, welcome) = SecretJoin { secret_file, contacts, key_pem: &key_pem, request }.run(time).await?;
+
+    write_identity(&config.node.data, &cluster_id, key_pem, &welcome)?;
+    Ok((cluster_id, welcome))
+}
+
 /// Joins the cluster and writes the node's identity. It can be retried after a failure.
 pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]) -> Result<Welcome> {
+    let (key_pem, request) = prepare_folder(config)?;
+    let request = JoinRequest { cluster_id: token.cluster_id.clone(), secret: token.secret.to_vec(), ..request };
+    let welcome = request_join(token, contacts, request).await?;
+
+    write_identity(&config.node.data, &token.cluster_id, key_pem, &welcome)?;
+    Ok(welcome)
+}
+
+/// Makes the data folder ready for a join. Returns the node's private key, and its request without a token.
+fn prepare_folder(config: &Config) -> Result<(String, JoinRequest)> {
     let data = &config.node.data;
     Identity::refuse_used(data)?;
     make_private_folder(data)?;
     check_free_space(data)?;
+
     let key_pem = joining_key(data)?;
-    let admin = config.admin.listen.to_string();
-    let sftp = config.sftp.listen.first().map(|listen| listen.address.to_string()).unwrap_or_default();
     let request = JoinRequest {
         version: JOIN_VERSION,
-        cluster_id: token.cluster_id.clone(),
-        secret: token.secret.to_vec(),
+        cluster_id: String::new(),
+        secret: Vec::new(),
         public_key: pki::public_key(&key_pem)?,
         name: node_name(config),
         peer_address: config.peers.address(),
-        admin_address: admin,
-        sftp_address: sftp,
+        admin_address: config.admin.listen.to_string(),
+        sftp_address: config.sftp.listen.first().map(|listen| listen.address.to_string()).unwrap_or_default(),
         wall_ms: crate::authority::wall_ms(),
         program: flotilla_model::registered_as(env!("CARGO_PKG_VERSION")),
     };
-    let welcome = request_join(token, contacts, request).await?;
+    Ok((key_pem, request))
+}
+
+fn write_identity(data: &Path, cluster_id: &str, key_pem: String, welcome: &Welcome) -> Result<()> {
     let member = Member {
-        cluster_id: token.cluster_id.clone(),
+        cluster_id: cluster_id.to_owned(),
         node: welcome.node.0,
         founder: false,
         roster: Some(welcome.roster.clone()),
@@ -111,11 +157,10 @@ pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]
         cluster_keys: welcome.cluster_key.clone(),
         bootstrap: None,
     };
-    let again =
-        "the cluster has admitted this machine; run the same command again, the token stays valid for this machine";
+    let again = "the cluster has admitted this machine; run the same command again, which continues the join";
     Identity::write(data, &new).context(again)?;
     let _ = std::fs::remove_file(data.join(JOINING_KEY));
-    Ok(welcome)
+    Ok(())
 }
 
 /// Sends the join request to each address in `contacts` in turn, until this node is admitted, is permanently refused,

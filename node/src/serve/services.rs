@@ -12,7 +12,7 @@ use flotilla_session::{Core, CoreConfig, StoragePaths};
 
 use super::consensus::{check_pins, raft_config};
 use super::sealer::ClusterSealer;
-use crate::authority::ClusterAuthority;
+use crate::authority::{ClusterAuthority, JoinPolicy};
 use crate::config::Config;
 use crate::hook::FileLocator;
 use crate::identity::Identity;
@@ -43,8 +43,7 @@ impl NodeServices {
         check_pins(config, &identity.member)?;
         let keyring = Arc::new(identity.keyring()?);
         let (stores, notifier) = (Stores::new(&config.stores), Loaded::of(config)?);
-        let storages = [stores.folders(&config.storage, config.sftp.umask()), stores.configured(&config.storage)];
-        let storages = storages.into_iter().collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?.concat();
+        let storages = stores.all(config).map_err(anyhow::Error::msg)?;
         let cluster_id = identity.member.cluster_id.clone();
         let codes =
             Codes::new(Arc::new(ClusterSealer { keyring: Arc::clone(&keyring), cluster_id: cluster_id.clone() }));
@@ -54,13 +53,6 @@ impl NodeServices {
             flotilla_raft::Config { archive: Some(Arc::clone(&archive) as _), ..raft_config(config, &identity)? };
         let (raft, handle) = RaftNode::start(consensus).await.context("starting consensus")?;
         let cluster: Arc<dyn Cluster> = Arc::new(handle.clone());
-        let vault = Arc::new(ClusterAuthority {
-            handle: handle.clone(),
-            identity: Arc::clone(&identity),
-            keyring: Arc::clone(&keyring),
-            certificate_life: Duration::from_secs(config.peers.certificate_hours * 3_600),
-            ca_fingerprint: flotilla_raft::pki::fingerprint(&identity.ca_pem)?,
-        });
         let files = FileLocator::new(&config.storage, Arc::clone(&user_stores), Arc::clone(&cluster));
         let notifier = Arc::new(NodeNotifier { loaded: notifier.into(), files });
         let settings = CoreConfig {
@@ -70,6 +62,14 @@ impl NodeServices {
             ..core_config(config, &user_stores, &cluster)?
         };
         let core = Core::new(settings, Arc::clone(&cluster), storages);
+        let vault = Arc::new(ClusterAuthority {
+            handle: handle.clone(),
+            identity: Arc::clone(&identity),
+            keyring: Arc::clone(&keyring),
+            certificate_life: Duration::from_secs(config.peers.certificate_hours * 3_600),
+            ca_fingerprint: flotilla_raft::pki::fingerprint(&identity.ca_pem)?,
+            join_policy: config.join.clone().map(|section| JoinPolicy { section, core: Arc::downgrade(&core) }),
+        });
         let readiness = Arc::new(NodeReadiness {
             serving: Arc::default(),
             cluster: Arc::clone(&cluster),

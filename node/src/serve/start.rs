@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use flotilla_api::LOCAL_SOCKET;
-use flotilla_api::{ApiServer, Service, Tls};
+use flotilla_api::{ApiServer, JoinSettings, Service, Tls};
 use flotilla_model::StorageName;
 use flotilla_ssh::SshServer;
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -102,8 +102,15 @@ async fn api_server(
         .iter()
         .map(|section| StorageName::parse(&section.name).map(|name| (name, section.path.clone())))
         .collect();
+    let section = config.join.clone().unwrap_or_default();
+    let join = JoinSettings {
+        peer_address: Some(config.peers.address()),
+        has_secret: section.secret_file.is_some(),
+        names_file: section.names_file,
+    };
     let service = Service::new(Arc::clone(&services.cluster), storages?)
         .with_vault(Arc::clone(&services.vault) as _)
+        .with_join(join)
         .with_filesystems(Arc::clone(&services.user_stores) as _)
         .with_core(Arc::clone(&services.core))
         .with_ftp(ftp::offer(config))

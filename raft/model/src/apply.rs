@@ -143,6 +143,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::PutApiKey(command) => put_api_key::apply(scope, command),
         Command::MakeJoinToken(command) => make_join_token::apply(scope, command),
         Command::AdmitNode(command) => admit_node::apply(scope, command),
+        Command::AdmitWithSecret(node) => admit_node::with_secret(scope, node),
         Command::RemoveNode(command) => remove_node::apply(scope, command),
         Command::RemoveMember(command) => remove_node::with_voters(scope, command),
         Command::ResealSecrets(command) => reseal_secrets::apply(scope, command),

@@ -147,4 +147,6 @@ pub enum Command {
     TakeOverUser(crate::Username),
     SettleLeftovers(SettleLeftovers),
     RemoveMember(RemoveMember),
+    /// Admits a node that has proven the join secret and its own key to the proposer.
+    AdmitWithSecret(NewNode),
 }

@@ -167,3 +167,5 @@ pub const NEUTRAL_ROLES: u32 = 16;
 pub const PATTERN_BYTES: u32 = 16;
 /// A learner can always be removed, and does not count when a voter is removed.
 pub const REMOVES_LEARNERS: u32 = 16;
+/// A node can join with the operator's join secret, in place of a token.
+pub const JOIN_SECRETS: u32 = 16;

@@ -1,18 +1,23 @@
 //! `Join`: the one call that is served without a client certificate. One frame each way, on a connection of its own.
 
+mod secret;
+
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_model::NodeId;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_rustls::server::TlsStream;
 
+pub use self::secret::{JoinSecret, Presence, ProvenResponse, SecretJoinError, find_node, join_with_secret};
 use super::hello::{receive, send};
-use super::tls;
+use super::tls::{self, JoinTrust};
 use crate::roster::{Roster, Voucher};
 
 /// The version of the join protocol.
@@ -29,8 +34,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRequest {
     pub version: u32,
+    /// The cluster that the join token names. It is empty without a token.
     pub cluster_id: String,
-    /// The join token's secret, which is the request's only credential.
+    /// The join token's secret, which is then the request's only credential. It is empty without a token.
     pub secret: Vec<u8>,
     /// The public key that the joining machine has generated, as DER SubjectPublicKeyInfo.
     pub public_key: Vec<u8>,
@@ -87,6 +93,10 @@ pub enum JoinResponse {
 #[async_trait]
 pub trait JoinHandler: Send + Sync + 'static {
     async fn join(&self, request: JoinRequest) -> JoinResponse;
+    /// Reads this node's join secret anew. Returns `None` if it has no usable one.
+    async fn join_secret(&self) -> Option<JoinSecret>;
+    /// Answers a machine that has proven both the join secret and the key in its request.
+    async fn join_with_secret(&self, request: JoinRequest, from: SocketAddr) -> JoinResponse;
     /// Stores a cluster key that another member has generated.
     fn store_key(&self, key: &str) -> std::io::Result<()>;
     /// Returns all of this node's cluster keys, one per line.
@@ -97,20 +107,27 @@ pub trait JoinHandler: Send + Sync + 'static {
 pub type JoinHandlerSlot = Arc<OnceLock<Arc<dyn JoinHandler>>>;
 
 /// Reads one join request and responds to it.
-pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
-    stream: &mut S,
+pub async fn serve(
+    stream: &mut TlsStream<TcpStream>,
+    cluster_id: &str,
     join_handler: &JoinHandlerSlot,
 ) -> io::Result<()> {
+    if stream.get_ref().1.alpn_protocol() == Some(tls::SECRET_PROTOCOL) {
+        return secret::serve(stream, cluster_id, join_handler).await;
+    }
+
     let request = timeout(REQUEST_TIMEOUT, receive(stream, REQUEST_MAX)).await??;
     let answer = match join_handler.get() {
         None => refused("this node is starting: try again in a moment", true),
-        Some(join_handler) => {
-            let asked = timeout(RESPONSE_TIMEOUT, join_handler.join(request)).await;
-            asked.unwrap_or_else(|_| refused("no quorum answered in time: try again", true))
-        }
+        Some(join_handler) => in_time(join_handler.join(request)).await,
     };
     timeout(REQUEST_TIMEOUT, send(stream, &answer)).await??;
     stream.shutdown().await
+}
+
+async fn in_time(response: impl Future<Output = JoinResponse>) -> JoinResponse {
+    let answered = timeout(RESPONSE_TIMEOUT, response).await;
+    answered.unwrap_or_else(|_| refused("no quorum answered in time: try again", true))
 }
 
 fn refused(why: &str, again: bool) -> JoinResponse {
@@ -135,7 +152,8 @@ pub enum JoinError {
 pub async fn join(address: &str, ca_fingerprint: [u8; 32], request: &JoinRequest) -> Result<JoinResponse, JoinError> {
     let unreachable = |why: String| JoinError::Unreachable { address: address.to_owned(), why };
     let broken = |why: String| JoinError::Broken { address: address.to_owned(), why };
-    let (connector, name) = tls::join_connector(ca_fingerprint).map_err(|error| broken(error.to_string()))?;
+    let (connector, name) =
+        tls::join_connector(JoinTrust::Ca(ca_fingerprint)).map_err(|error| broken(error.to_string()))?;
     let tcp = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
     let tcp = tcp.map_err(|_| unreachable("no answer within 5 s".to_owned()))?;
     let tcp = tcp.map_err(|error| unreachable(error.to_string()))?;

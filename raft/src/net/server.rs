@@ -218,7 +218,7 @@ impl PeerAcceptor {
         };
         tokio::select! {
             () = self.stop.cancelled() => {}
-            served = join::serve(&mut stream, &self.join_handler) => if let Err(error) = served {
+            served = join::serve(&mut stream, &self.us.rosters.cluster_id, &self.join_handler) => if let Err(error) = served {
                 log_refusal(from, &error);
             },
         }

@@ -1,7 +1,7 @@
 //! Mutual TLS between nodes. Each side presents a certificate from the cluster's CA, whose URI identifies the node.
 //!
-//! A node's certificate can be replaced while it runs. A joining machine has none yet. It pins the CA, and may only
-//! call `Join`.
+//! A node's certificate can be replaced while it runs. A joining machine has none yet, and may only call `Join`. It
+//! pins the CA of its token, or checks the member's proof of the join secret.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ use crate::pki;
 
 /// The server name that a joining machine uses, because it does not know which node it will reach.
 const JOIN_NAME: &str = "join.flotilla.invalid";
+/// The application protocol of a join with the secret. A node of 0.4.0 refuses it in the handshake.
+pub(super) const SECRET_PROTOCOL: &[u8] = b"flotilla-join-secret/1";
 
 /// A failure to set up TLS or to authenticate a peer.
 #[derive(Debug, thiserror::Error)]
@@ -125,7 +127,7 @@ impl Tls {
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::clone(&own) as _);
-        server.alpn_protocols = vec![b"h2".to_vec()];
+        server.alpn_protocols = vec![b"h2".to_vec(), SECRET_PROTOCOL.to_vec()];
         // Disable resumption. A resumed session would present the certificate of its first connection.
         server.send_tls13_tickets = 0;
         let mut client = ClientConfig::builder_with_provider(provider)
@@ -173,28 +175,40 @@ impl Tls {
     }
 }
 
-/// Returns a connector without a client certificate. It trusts only the CA with this SHA-256 fingerprint.
-pub fn join_connector(ca_fingerprint: [u8; 32]) -> Result<(TlsConnector, ServerName<'static>), TlsError> {
+/// How a joining machine knows that it has reached its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum JoinTrust {
+    /// The server's CA has this SHA-256 fingerprint.
+    Ca([u8; 32]),
+    /// The handshake accepts any certificate, and the server proves the join secret afterwards.
+    Secret,
+}
+
+/// Returns a connector without a client certificate.
+pub(super) fn join_connector(trust: JoinTrust) -> Result<(TlsConnector, ServerName<'static>), TlsError> {
     let provider = provider();
-    let pinned = PinnedCa { fingerprint: ca_fingerprint, provider: Arc::clone(&provider) };
-    let client = ClientConfig::builder_with_provider(provider)
+    let verifier = JoinVerifier { trust, provider: Arc::clone(&provider) };
+    let mut client = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(pinned))
+        .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();
+    if trust == JoinTrust::Secret {
+        client.alpn_protocols = vec![SECRET_PROTOCOL.to_vec()];
+    }
     let name = ServerName::try_from(JOIN_NAME).expect("the name is a valid DNS name");
     Ok((TlsConnector::from(Arc::new(client)), name))
 }
 
-/// Accepts any certificate that the pinned CA has signed. It ignores the current time, because this machine's clock may
+/// Checks the server's certificate as [`JoinTrust`] says. It ignores the current time, because this machine's clock may
 /// be wrong. `Join` compares the clocks and reports a difference.
 #[derive(Debug)]
-struct PinnedCa {
-    fingerprint: [u8; 32],
+struct JoinVerifier {
+    trust: JoinTrust,
     provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for PinnedCa {
+impl ServerCertVerifier for JoinVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -203,8 +217,10 @@ impl ServerCertVerifier for PinnedCa {
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        let JoinTrust::Ca(fingerprint) = self.trust else { return Ok(ServerCertVerified::assertion()) };
+
         let unknown = || rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);
-        let ca = intermediates.iter().find(|shown| self.fingerprint == <[u8; 32]>::from(Sha256::digest(shown)));
+        let ca = intermediates.iter().find(|shown| fingerprint == <[u8; 32]>::from(Sha256::digest(shown)));
         let mut roots = RootCertStore::empty();
         roots.add(ca.ok_or_else(unknown)?.clone().into_owned())?;
         let (_, parsed) = x509_parser::parse_x509_certificate(end_entity).map_err(|_| unknown())?;

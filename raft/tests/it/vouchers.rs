@@ -8,7 +8,7 @@ use flotilla_cluster::Cluster;
 use flotilla_model::command::RemoveNode;
 use flotilla_model::{Command, NodeId};
 use flotilla_raft::roster::{Voucher, voucher_message};
-use flotilla_raft::{Handle, JoinHandler, JoinRequest, JoinResponse, RaftNode, pki};
+use flotilla_raft::{Handle, JoinHandler, JoinRequest, JoinResponse, JoinSecret, RaftNode, pki};
 
 use crate::cluster::{LONG, Testbed, leader, request};
 
@@ -22,6 +22,14 @@ struct KeyHandler;
 impl JoinHandler for KeyHandler {
     async fn join(&self, _request: JoinRequest) -> JoinResponse {
         JoinResponse::Refused { why: "not here".to_owned(), again: false }
+    }
+
+    async fn join_secret(&self) -> Option<JoinSecret> {
+        None
+    }
+
+    async fn join_with_secret(&self, request: JoinRequest, _from: std::net::SocketAddr) -> JoinResponse {
+        self.join(request).await
     }
 
     fn store_key(&self, _key: &str) -> std::io::Result<()> {

@@ -66,6 +66,7 @@ impl Service {
         let state = self.cluster.state();
         let nodes = nodes(&status, &state, &answers, has_quorum(caller, &status));
         let reported_problems = reported_problems(&nodes, &answers);
+        let unlisted_members = self.join.unlisted_members(&nodes).await;
         let archive_problem = self.history.archive.as_ref().and_then(|archive| archive.problem());
         let archive_problem =
             archive_problem.map(|why| format!("node {} cannot write its archive of events: {why}", status.node));
@@ -84,6 +85,7 @@ impl Service {
             feature_level: state.feature_level(),
             notes: [
                 notes(caller, &status, &nodes),
+                unlisted_members,
                 reported_problems,
                 Vec::from_iter(archive_problem),
                 Vec::from_iter(restore_note),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_model::MembershipRefusal::NoMajority;
 use flotilla_model::command::{MakeJoinToken, Note, RemoveMember, RemoveNode};
 use flotilla_model::level::{FEATURE_LEVEL, REMOVES_LEARNERS};
-use flotilla_model::{Command, CommandId, NodeId, Refusal, RequestId, State};
+use flotilla_model::{Command, CommandId, Node, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
 
 use super::vault::Vault;
@@ -102,11 +102,16 @@ impl Service {
         let own = self.cluster.node();
         let mut members: Vec<_> = state.nodes().filter(|row| row.alive && !row.leaving).collect();
         members.sort_by_key(|row| (row.id != own, row.id));
+
+        let address = |row: &Node| match &self.join.peer_address {
+            Some(address) if row.id == own => address.clone(),
+            _ => row.peer_address.clone(),
+        };
         Ok(JoinTokenInfo {
             changed,
             cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
             ca_fingerprint,
-            addresses: members.iter().take(5).map(|row| row.peer_address.clone()).collect(),
+            addresses: members.iter().take(5).map(|row| address(row)).collect(),
         })
     }
 
@@ -189,12 +194,13 @@ impl Service {
         if self.cluster.status().leader == Some(node) && state.node(node).is_some() {
             self.cluster.transfer(None, TRANSFER_TIMEOUT).await?;
         }
-        let changed = self.change_on(caller, id, |state| Ok(self.removal(state, node))).await?;
+        let changed = self.change(caller, id, self.removal(&state, node)).await?;
         let mut notes = vec![match self.rotate_cluster_key(caller).await {
             Ok(()) => "the cluster key was replaced and all secrets were sealed anew: keep a new copy of a node's identity/cluster.key for backups from now on"
                 .to_owned(),
             Err(error) => format!("the cluster key could not be replaced ({error}): run this removal again"),
         }];
+        notes.extend(self.join.removal_warning(node));
         notes.extend(self.known_host_keys(node));
         let gone = self.wait_gone(node).await;
         notes.extend(flotilla_cluster::voter_notes(self.voters_without(node), 0));

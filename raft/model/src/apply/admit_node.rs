@@ -1,8 +1,8 @@
-//! Admits a node that presents a join token, and assigns it an id that was never used.
+//! Admits a node that presents a join token or the join secret, and assigns it an id that was never used.
 
 use super::put_node::unregistered;
 use super::{Scope, validate};
-use crate::command::AdmitNode;
+use crate::command::{AdmitNode, NewNode};
 use crate::event::EventKind;
 use crate::{CommandOutput, Effect, MembershipRefusal as Not, Node, NodeId, Refusal, Reply, Settings};
 
@@ -10,27 +10,21 @@ use crate::{CommandOutput, Effect, MembershipRefusal as Not, Node, NodeId, Refus
 pub(crate) const MAX_NODES: usize = 64;
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &AdmitNode) -> Reply {
-    validate::text("name", &command.name, 1, 64)?;
-    validate::text("peer_address", &command.peer_address, 1, 256)?;
-    validate::text("admin_address", &command.admin_address, 0, 256)?;
-    validate::text("sftp_address", &command.sftp_address, 0, 256)?;
-    if command.public_key.is_empty() || command.public_key.len() > 512 {
-        return Err(validate::invalid("public_key", "it must have between 1 and 512 bytes"));
-    }
+    check(&command.node)?;
     let Some(settings) = scope.state.settings.clone() else { return Err(Refusal::NotInitialised) };
     let mut settings = Settings::clone(&settings);
     let token = settings.join_tokens.iter_mut().find(|token| token.hash == command.token_hash);
     let token = token.ok_or(Not::UnknownToken)?;
     let node = match &token.redeemed {
-        Some((node, key)) if *key != command.public_key => return Err(Not::TokenUsed { node: *node }.into()),
+        Some((node, key)) if *key != command.node.public_key => return Err(Not::TokenUsed { node: *node }.into()),
         Some((node, _)) if scope.state.node(*node).is_none_or(|row| row.leaving) => {
             return Err(Not::Removed { node: *node }.into());
         }
         Some((node, _)) => *node,
         None if token.expires <= scope.time => return Err(Not::TokenExpired.into()),
-        None => new_node(scope, command)?,
+        None => new_node(scope, &command.node)?,
     };
-    token.redeemed = Some((node, command.public_key.clone()));
+    token.redeemed = Some((node, command.node.public_key.clone()));
     settings.last_node = settings.last_node.max(node);
     scope.put_settings(settings);
     scope.effect(Effect::Node(node));
@@ -38,7 +32,37 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &AdmitNode) -> Reply {
     Ok(CommandOutput::Admitted { node })
 }
 
-fn new_node(scope: &mut Scope<'_>, command: &AdmitNode) -> Result<NodeId, Refusal> {
+pub(super) fn with_secret(scope: &mut Scope<'_>, command: &NewNode) -> Reply {
+    check(command)?;
+    let Some(settings) = scope.state.settings.clone() else { return Err(Refusal::NotInitialised) };
+
+    // A node whose join was interrupted asks again with the same key. One that has ever started would have forgotten
+    // its votes, so it must not get its id back.
+    let is_interrupted =
+        |row: &Node| row.name == command.name && row.public_key == command.public_key && row.last_epoch.0 == 0;
+    if let Some(row) = scope.state.nodes().find(|row| is_interrupted(row)) {
+        return Ok(CommandOutput::Admitted { node: row.id });
+    }
+
+    let node = new_node(scope, command)?;
+    scope.put_settings(Settings { last_node: node, ..Settings::clone(&settings) });
+    scope.effect(Effect::Node(node));
+    scope.effect(Effect::Settings);
+    Ok(CommandOutput::Admitted { node })
+}
+
+fn check(command: &NewNode) -> Result<(), Refusal> {
+    validate::text("name", &command.name, 1, 64)?;
+    validate::text("peer_address", &command.peer_address, 1, 256)?;
+    validate::text("admin_address", &command.admin_address, 0, 256)?;
+    validate::text("sftp_address", &command.sftp_address, 0, 256)?;
+    if command.public_key.is_empty() || command.public_key.len() > 512 {
+        return Err(validate::invalid("public_key", "it must have between 1 and 512 bytes"));
+    }
+    Ok(())
+}
+
+fn new_node(scope: &mut Scope<'_>, command: &NewNode) -> Result<NodeId, Refusal> {
     if scope.state.nodes.len() >= MAX_NODES {
         return Err(Not::TooManyNodes { most: MAX_NODES as u32 }.into());
     }

@@ -99,8 +99,8 @@ impl Command {
                 super::AutomationStep::RunAll(_, steps) => FEW + FEW * steps.len() as u64,
                 _ => FEW,
             },
-            // This reads every node.
-            Command::AdmitNode(_) => FEW + MAX_NODES as u64,
+            // These read every node.
+            Command::AdmitNode(_) | Command::AdmitWithSecret(_) => FEW + MAX_NODES as u64,
             _ => FEW,
         }
     }

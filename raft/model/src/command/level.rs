@@ -62,6 +62,7 @@ impl Command {
             Command::AdvanceRun(advance) if advance.step.changes_owner() => SINGLE_OWNER,
             Command::Directory(super::DirectoryCommand::Checked(_)) => SINGLE_OWNER,
             Command::TakeOverUser(_) | Command::SettleLeftovers(_) => SINGLE_OWNER,
+            Command::AdmitWithSecret(_) => Some((crate::level::JOIN_SECRETS, "a join with the secret")),
             Command::RemoveMember(_) => Some((crate::level::REMOVES_LEARNERS, "this removal of a node")),
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),
             Command::Login(_) => Some((crate::level::ACCOUNTS, "a one-time code or an SSH authority")),

@@ -17,6 +17,12 @@ pub struct MakeJoinToken {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdmitNode {
     pub token_hash: [u8; 32],
+    pub node: NewNode,
+}
+
+/// What a joining node says about itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewNode {
     /// DER SubjectPublicKeyInfo of the new node's key.
     pub public_key: Vec<u8>,
     pub name: String,

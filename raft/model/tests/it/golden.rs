@@ -9,6 +9,7 @@ mod automations;
 mod clients;
 mod full_history;
 mod hashes;
+mod membership;
 mod portal;
 mod rules;
 mod snapshot;

@@ -64,16 +64,43 @@ fn names_addresses_and_keys_stand_for_one_node_each() {
         token(&mut world, hash, 60_000);
     }
     admit(&mut world, 7, 2).unwrap();
-    let base = admit_node([8; 32], 3);
-    let first = admit_node([8; 32], 2);
-    let refused = |change: AdmitNode| world.state.clone().apply(world.index + 1, &entry_of(Command::AdmitNode(change)));
+    let base = new_node(3);
+    let first = new_node(2);
+    let refused = |node: NewNode| {
+        let command = Command::AdmitNode(AdmitNode { token_hash: [8; 32], node });
+        world.state.clone().apply(world.index + 1, &entry_of(command))
+    };
     let of = |applied: ApplyOutput| applied.replies[0].clone();
-    let name = AdmitNode { name: first.name.clone(), ..base.clone() };
+    let name = NewNode { name: first.name.clone(), ..base.clone() };
     assert!(matches!(of(refused(name)), Err(Refusal::Membership(MembershipRefusal::NameTaken { .. }))));
-    let address = AdmitNode { peer_address: first.peer_address.clone(), ..base.clone() };
+    let address = NewNode { peer_address: first.peer_address.clone(), ..base.clone() };
     assert!(matches!(of(refused(address)), Err(Refusal::Membership(MembershipRefusal::AddressTaken { .. }))));
-    let key = AdmitNode { public_key: first.public_key, ..base };
+    let key = NewNode { public_key: first.public_key, ..base };
     assert!(matches!(of(refused(key)), Err(Refusal::Membership(MembershipRefusal::KeyTaken { .. }))));
+}
+
+#[test]
+fn the_secret_continues_an_interrupted_join_and_never_gives_away_a_members_name() {
+    let mut world = newest_world(1);
+    let admitted = Ok(CommandOutput::Admitted { node: NodeId(2) });
+    let taken = not(MembershipRefusal::NameTaken { name: "new2".into(), node: NodeId(2) });
+
+    assert_eq!(world.run(Command::AdmitWithSecret(new_node(2))), admitted);
+    assert_eq!(world.last.events.len(), 1);
+    assert_eq!(world.run(Command::AdmitWithSecret(new_node(2))), admitted);
+    assert!(world.last.events.is_empty());
+
+    let other_key = NewNode { public_key: vec![9; 91], ..new_node(2) };
+    assert_eq!(world.run(Command::AdmitWithSecret(other_key.clone())), taken);
+
+    let version = registered_as("test");
+    let first_start = RegisterNode { node: NodeId(2), store: 2, start: 1, nonce: 1, replaces: Epoch(0), version };
+    world.run(Command::RegisterNode(first_start)).unwrap();
+    assert_eq!(world.run(Command::AdmitWithSecret(new_node(2))), taken);
+
+    remove(&mut world, 2, true).unwrap();
+    assert_eq!(world.run(Command::AdmitWithSecret(other_key)), Ok(CommandOutput::Admitted { node: NodeId(3) }));
+    flotilla_model::invariant::check_all(&world.state).unwrap();
 }
 
 fn entry_of(command: Command) -> Entry {

@@ -237,8 +237,11 @@ pub fn close_command(session: SessionId) -> Command {
 
 /// Returns an admission command with a new node's key, name and addresses.
 pub fn admit_node(token_hash: [u8; 32], number: u8) -> AdmitNode {
-    AdmitNode {
-        token_hash,
+    AdmitNode { token_hash, node: new_node(number) }
+}
+
+pub fn new_node(number: u8) -> NewNode {
+    NewNode {
         public_key: vec![number; 91],
         name: format!("new{number}"),
         peer_address: format!("127.0.0.{number}:8082"),
