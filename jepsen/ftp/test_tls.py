@@ -1,8 +1,6 @@
-"""Tests what each TLS mode demands, session reuse, and the reload of the certificate."""
+"""Tests what each TLS mode demands, session reuse, and the renewal of the certificate."""
 
 import dataclasses
-import os
-import signal
 import ssl
 
 import pytest
@@ -67,12 +65,10 @@ def test_clients_that_reuse_meet_required_reuse_in_each_transfer(cluster, user, 
     assert [file.read_bytes() == content for file in tmp_path.iterdir()] == [True] * 12
 
 
-def test_a_reload_serves_the_new_certificate_and_keeps_open_sessions(cluster, user):
+def test_a_renewed_certificate_is_served_without_a_reload_and_open_sessions_stay(cluster, user):
     before = user.ftp(reuse=True)
     make_certificate(cluster.certificate)
-    pytest.raises(ssl.SSLCertVerificationError, user.ftp)
-    for node, pid in enumerate(cluster.pids):
-        os.kill(pid, signal.SIGHUP)
+    for node in range(len(cluster.pids)):
         soon(lambda node=node: user.ftp(node))
     before.write("f", b"x")
     assert user.ftp(via="implicit").read("f") == b"x"

@@ -2,7 +2,6 @@
 
 import os
 import signal
-import ssl
 
 import pytest
 import requests
@@ -94,7 +93,6 @@ def test_a_reload_changes_the_certificate_and_a_drain_lets_an_upload_end(cluster
     user = PortalUser(cluster)
     with user.uploading("a", DATA, MIB, node=2) as upload:
         make_certificate(cluster.certificate)
-        pytest.raises(ssl.SSLCertVerificationError, cluster.connect, 2)
         os.kill(cluster.pids[2], signal.SIGHUP)
         soon(lambda: cluster.connect(2).close())
         os.kill(cluster.pids[2], signal.SIGTERM)

@@ -28,6 +28,7 @@ mod pem_files;
 mod probe;
 mod readiness;
 mod reload;
+mod renewed_certificates;
 mod restore;
 mod secrets;
 mod serve;

@@ -26,7 +26,7 @@ use crate::config::{Config, ConfigArgs};
 use crate::listener_tls::Certificates;
 use crate::reload::{Reloader, RunningConfig};
 use crate::telemetry::Logs;
-use crate::{admin_tls, gauges, notify, telemetry, upkeep, watchdog};
+use crate::{admin_tls, gauges, notify, renewed_certificates, telemetry, upkeep, watchdog};
 
 impl RunningNode {
     /// Starts the node, and returns once it accepts clients. On each SIGHUP from `hangup`, the node reloads the
@@ -64,6 +64,8 @@ impl RunningNode {
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
         ftp::start(config, &services, &ssh, &certificates, &mut front_ends)?;
         portal::start(config, &services, &ssh, &certificates, &mut front_ends)?;
+        let renewals =
+            tokio::spawn(renewed_certificates::watch(Arc::clone(&running), tls.clone(), certificates.clone()));
         let notifier = Arc::clone(&services.notifier);
         tokio::spawn(Reloader { arguments, running, logs, notifier, ssh: ssh.clone(), tls, certificates }.run(hangup));
         let key_updates =
@@ -84,7 +86,7 @@ impl RunningNode {
             api,
             stop_api,
             status_updates,
-            background: vec![upkeep, key_updates, tokio::spawn(archive.run())],
+            background: vec![upkeep, renewals, key_updates, tokio::spawn(archive.run())],
             jobs,
         })
     }
