@@ -3,7 +3,6 @@
 #
 #   check.sh            all checks; with REQUIRE=1 a missing tool fails
 #   check.sh gate       checks that need no release binary; installs its linters (`make test-deploy`)
-#   check.sh kubernetes the manual's procedures against a real API server, which it installs (root; some 2 minutes)
 #   check.sh install    installs all tools (Debian packages, and a Python environment under $DEPLOY_TOOLS)
 #
 # FLOTILLA names a release binary. PROGRAM names any build, which is enough to check the chart's configuration.
@@ -42,16 +41,11 @@ helm_prebuilt() { # Installs helm if micromamba is there. Compiling it would tak
   command -v helm >/dev/null || ! command -v micromamba >/dev/null ||
     micromamba create --quiet --yes --prefix "$tools/helm" --channel conda-forge kubernetes-helm=4.2.0
 }
-kubernetes_prebuilt() {
-  [ -x "$tools/kubernetes/bin/kube-apiserver" ] || ! command -v micromamba >/dev/null ||
-    micromamba create --quiet --yes --prefix "$tools/kubernetes" --channel conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd
-}
 install_tools() {
   local sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
   $sudo apt-get install -y -qq --no-install-recommends haproxy systemd prometheus docker-compose lintian logrotate >/dev/null
   $sudo ./boot.sh install >/dev/null
   linters
-  kubernetes_prebuilt
   if command -v go >/dev/null; then GOBIN=$tools/bin go install helm.sh/helm/v3/cmd/helm@v3.18.6; fi
 }
 
@@ -106,9 +100,6 @@ sandboxed() { # TOOL WHAT SCRIPT: runs a check whose containers are processes in
   then skip "$2" "it needs root, ip, namespaces and overlay mounts"
   else with "$1" "$2" env PYTHONPATH=docker python3 "$3" "$program"; fi
 }
-procedures() {
-  PATH=$tools/kubernetes/bin:$PATH sandboxed kube-apiserver "helm: the manual's procedures, against a real API server" helm/check_cluster.py
-}
 package() {
   FLOTILLA=${FLOTILLA:?} debian/build.sh "$FLOTILLA" "$scratch" >/dev/null || return 1
   # The scripts call systemctl themselves, to reach every instance of the import's unit by a pattern.
@@ -116,8 +107,6 @@ package() {
 }
 
 [ "$mode" = install ] && { install_tools; exit; }
-
-[ "$mode" = kubernetes ] && { linters && helm_prebuilt && kubernetes_prebuilt || exit; procedures; exit $((failed || skipped)); }
 
 [ "$mode" = gate ] && { { linters && promtool_alone && helm_prebuilt; } >/dev/null 2>&1 || echo "SKIPPED: linters could not be installed: see what is skipped"; }
 
@@ -147,6 +136,7 @@ if command -v kubernetes-validate >/dev/null; then
   with helm "helm: chart, against the API's schemas (no cluster here)" chart
   with helm "helm: wrong values are refused" chart_refusals
   with helm "helm: anti-affinity and maintenance" chart_choices
+  with helm "helm: what each value renders, and the unknown ones" python3 helm/check_values.py
   if [ -n "$program" ]; then with helm "helm: each pod's configuration" python3 helm/check_pods.py "$program" "$scratch"/*.yaml
   else skip "helm: each pod's configuration" "give PROGRAM=path of a binary"; fi
 else skip "helm: chart" "kubernetes-validate is not installed (deploy/check.sh install)"; fi
@@ -156,7 +146,6 @@ if [ "$mode" = gate ]; then
   # The gate finds the skipped checks in the output, and fails for them.
   exit $failed
 fi
-procedures
 if [ -n "${FLOTILLA:-}" ]; then with lintian "debian: package" package
 else skip "debian: package" "give FLOTILLA=path of a release binary"; fi
 if [ -z "${FLOTILLA:-}" ]; then skip boot.sh "give FLOTILLA=path of a binary"

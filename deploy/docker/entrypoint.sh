@@ -5,6 +5,8 @@
 #   FLOTILLA_FIRST=1                 creates the cluster, unless there is a token or one of the next two shows a cluster
 #   FLOTILLA_SHARED=FOLDER           the volume that all nodes mount
 #   FLOTILLA_OTHER_NODES=HOST:PORT…  the other nodes' health addresses, separated by spaces
+#   FLOTILLA_JOIN__CONTACTS=[…]      join.contacts; the first node then also needs every storage to have no marker
+#   FLOTILLA_JOIN__SECRET_FILE=FILE  join.secret_file; with the contacts, the node joins by this secret
 #
 # `serve` is the default; anything else is run as `flotilla …`. FLOTILLA_PROGRAM is for tests outside a container.
 set -eu
@@ -65,7 +67,7 @@ is_first() {
 }
 
 join() {
-	[ -n "$token" ] || fail "needed at the first start: FLOTILLA_JOIN_TOKEN_FILE, or FLOTILLA_FIRST=1 on one node of a new cluster"
+	[ -n "$token" ] || fail "needed at the first start: FLOTILLA_JOIN_TOKEN_FILE, or FLOTILLA_FIRST=1 on one node of a new cluster, or a join secret with its contacts"
 	[ -s "$token" ] || echo "waiting for a join token in $token" >&2
 	left=${FLOTILLA_JOIN_WAIT:-300}
 	while [ ! -s "$token" ]; do
@@ -76,9 +78,40 @@ join() {
 	"$flotilla" join --config "$config" --join-token-file "$token"
 }
 
+# The shell handles SIGTERM only between commands and in `wait`, and an attempt can take half a minute.
+attempt() {
+	"$flotilla" "$@" --config "$config" &
+	wait $!
+}
+
+# Tries each way in turn, because a storage may begin to answer, and a token may be a used one.
+create_or_join() {
+	end=$(($(date +%s) + ${FLOTILLA_JOIN_WAIT:-300}))
+	while true; do
+		if is_first && attempt init --if-new; then return; fi
+		if [ -s "$token" ] && attempt join --join-token-file "$token"; then return; fi
+
+		if [ -z "${FLOTILLA_JOIN__SECRET_FILE:-}" ]; then
+			echo "waiting for a join token in $token" >&2
+		elif attempt join --with-secret; then
+			return
+		fi
+
+		[ "$(date +%s)" -lt "$end" ] || fail "this node has not joined in time"
+		sleep 5 &
+		wait $!
+	done
+}
+
 # `init` and `join` rename this folder into place only when it is complete.
 if [ ! -d "$data/identity" ]; then
-	if is_first; then "$flotilla" init --config "$config"; else join; fi
+	if [ -n "${FLOTILLA_JOIN__CONTACTS:-}" ]; then
+		create_or_join
+	elif is_first; then
+		"$flotilla" init --config "$config"
+	else
+		join
+	fi
 fi
 # A node makes this folder only in its storages, and they may all be elsewhere. It can serve without the folder.
 # shellcheck disable=SC2174 # Only the last folder is private.

@@ -50,15 +50,15 @@ def mount_volumes(pod: Any, config: dict[str, str], root: Path) -> None:
             shell(f"{CERTIFICATE} -out tls.crt -keyout tls.key", folder)
         elif "secret" in volume:
             assert volume["secret"].get("defaultMode") == 0o440, f"the node would refuse the files of {volume}"
-            shell("umask 077; openssl rand -hex 32 >passphrase", folder)
+            shell("umask 077; openssl rand -hex 32 | tee secret >passphrase", folder)
         for item in volume.get("configMap", {}).get("items", []):
             (folder / item["path"]).parent.mkdir(exist_ok=True)
             (folder / item["path"]).write_text(relocate(config[item["key"]], root))
 
 
-def variables(container: Any, pod_name: str) -> dict[str, str]:
+def variables(container: Any, pod_name: str, root: Path) -> dict[str, str]:
     given = {one["name"]: one.get("value", pod_name).replace("$(POD_NAME)", pod_name) for one in container["env"]}
-    return given | {"HOSTNAME": pod_name}
+    return {name: relocate(value, root) for name, value in given.items()} | {"HOSTNAME": pod_name}
 
 
 def check_scrape(monitor: Any, labels: dict[str, str]) -> None:
@@ -91,7 +91,8 @@ def check(program: str, manifest: Path, root: Path) -> None:
     start = relocate(container["args"][0], root).partition("exec ")[0]
 
     def run(ordinal: int, script: str) -> str:
-        return shell(script, root, PROGRAM=program, **variables(container, f"pod-{ordinal}"))
+        path = f"{Path(program).parent}:{os.environ['PATH']}"
+        return shell(script, root, PATH=path, PROGRAM=program, **variables(container, f"pod-{ordinal}", root))
 
     run(0, f'{start}"$PROGRAM" init {CONFIG}')
     # A command under `kubectl exec` lacks what the start script exports.

@@ -1,5 +1,11 @@
 # Voters: 1, 3, 5 or 7. A fourth node serves but does not vote.
+# A lower number removes no member, and each dead voter counts toward the quorum. Follow docs/kubernetes.md.
 replicas: 3
+
+join:
+  # A secret with at least 32 random bytes under the key "secret". With it the pods join by themselves.
+  # Without it, each pod but the first waits for a join token.
+  existingSecret: ""
 
 image:
   repository: flotilla
@@ -25,6 +31,11 @@ sftp:
     type: LoadBalancer
     port: 22
     annotations: {}
+    # The networks that the load balancer admits; empty: all. The Service's node ports are not restricted.
+    loadBalancerSourceRanges: []
+    # Kubernetes refuses to change the class of an existing Service.
+    loadBalancerClass: ""
+    loadBalancerIP: ""
     # Local keeps the client's address where the load balancer sends no PROXY header.
     externalTrafficPolicy: Local
   # "required" if the load balancer sends PROXY headers; then name its addresses.
@@ -40,6 +51,9 @@ ftp:
     port: 21
     implicitPort: 990
     annotations: {}
+    loadBalancerSourceRanges: []
+    loadBalancerClass: ""
+    loadBalancerIP: ""
   # Explicit TLS on service.port: required, optional or "off".
   tls: required
   # Also serves implicit TLS, on service.implicitPort.
@@ -65,6 +79,9 @@ portal:
     type: LoadBalancer
     port: 443
     annotations: {}
+    loadBalancerSourceRanges: []
+    loadBalancerClass: ""
+    loadBalancerIP: ""
   # A TLS secret (tls.crt, tls.key) for the name that partners open. An Ingress must speak TLS to the pods.
   tlsSecret: ""
   # Such as https://files.example.com.
@@ -73,6 +90,9 @@ portal:
   proxyProtocol: "off"
   # The addresses of an Ingress, which must send X-Forwarded-For and buffer nothing. Include no other pods.
   httpProxies: []
+
+# Listens on IPv6 too, and gives the Services both kinds of addresses where the cluster has them.
+ipv6: false
 
 # Closes the ports for consensus and for FTP's relay to all but the cluster's own pods.
 networkPolicy:
@@ -85,6 +105,8 @@ data:
 
 # The users' files: one claim that all nodes mount (ReadWriteMany).
 files:
+  # false: no such claim and no storage "files". extraConfig must then have a storage in an object store.
+  enabled: true
   size: 100Gi
   storageClassName: ""
   # An existing claim to use instead of making one.
@@ -111,21 +133,30 @@ extraVolumeMounts: []
 extraVolumes: []
 
 # While this is true, a pod that starts waits and does not start its node. Running nodes go on.
-# Recovery and restore need it: see docs/containers.md.
+# Recovery and restore need it: see docs/kubernetes.md.
 maintenance: false
 
 resources:
   requests: {cpu: 250m, memory: 256Mi}
   limits: {memory: 2Gi}
 
-# When a pod stops: 5 s in which the Service lets go of it, sftp.drain_seconds (30) for transfers to finish, and half a minute.
+# A stopping pod serves this much longer, so that the load balancer can notice. Cover two of its health checks.
+preStopSeconds: 5
+# The sum of preStopSeconds, sftp.drain_seconds (30) for transfers to finish, and half a minute.
 terminationGracePeriodSeconds: 65
 
 # required: each pod needs a Kubernetes node of its own. With preferred or none, one machine's loss can cost the quorum.
 antiAffinity: required
+# The pods' affinity. Its podAntiAffinity is added to that of antiAffinity.
+affinity: {}
+# A constraint without a labelSelector counts this release's pods.
+topologySpreadConstraints:
+  - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+podLabels: {}
 
 # A PodMonitor for the Prometheus operator; metrics need a token with view_status from other machines.
 podMonitor:
@@ -136,3 +167,9 @@ podMonitor:
   labels: {}
   # The endpoint's tlsConfig. Prometheus dials the pod's address, so admin.tlsSecret needs a serverName here.
   tlsConfig: {}
+
+# The alerts, as a PrometheusRule for the Prometheus operator. They treat all pods of the job "flotilla" as one cluster.
+prometheusRule:
+  enabled: false
+  # The labels by which your Prometheus selects rules.
+  labels: {}

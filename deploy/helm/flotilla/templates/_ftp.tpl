@@ -24,9 +24,13 @@ proxy_protocol = {{ .proxyProtocol | quote }}{{ with .advertise }}, advertise = 
 {{- end -}}
 [ftp]
 listen = [
-  { address = "0.0.0.0:2121", tls = {{ quote $ftp.tls }}, {{ include "flotilla.ftp.listener" $ftp }} },
+  {{- range include "flotilla.partnerAddresses" . | splitList " " }}
+  {{- /* The node refuses `advertise` where all clients come over IPv6, because those use EPSV. */}}
+  {{- $listener := ternary (omit $ftp "advertise") $ftp (and (eq . "[::]") (eq $ftp.proxyProtocol "off")) }}
+  { address = "{{ . }}:2121", tls = {{ quote $ftp.tls }}, {{ include "flotilla.ftp.listener" $listener }} },
   {{- if $ftp.implicit }}
-  { address = "0.0.0.0:2990", tls = "implicit", {{ include "flotilla.ftp.listener" $ftp }} },
+  { address = "{{ . }}:2990", tls = "implicit", {{ include "flotilla.ftp.listener" $listener }} },
+  {{- end }}
   {{- end }}
 ]
 passive_ports = "{{ int $ftp.firstPassivePort }}-{{ add $ftp.firstPassivePort $ftp.portsPerPod -1 }}"

@@ -1,4 +1,4 @@
-{{- if not .Values.files.existingClaim }}
+{{- if and (include "flotilla.hasShare" .) (not .Values.files.existingClaim) }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -12,13 +12,12 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ $service.type }}
+  {{- include "flotilla.service.type" (list "ftp.service" $service) | nindent 2 }}
   {{- if ne $service.type "ClusterIP" }}
   # Local keeps the client's address, by which a data connection finds its session.
   externalTrafficPolicy: Local
   {{- end }}
-  selector:
-    {{- include "flotilla.selector" . | nindent 4 }}
+  {{- include "flotilla.service.common" . | nindent 2 }}
   ports:
     - {name: ftp, port: {{ $service.port }}, targetPort: ftp}
     {{- if .Values.ftp.implicit }}

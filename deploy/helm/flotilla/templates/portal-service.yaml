@@ -11,15 +11,14 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ $service.type }}
+  {{- include "flotilla.service.type" (list "portal.service" $service) | nindent 2 }}
   {{- if ne $service.type "ClusterIP" }}
   # Local keeps the client's address, for bans and address rules.
   externalTrafficPolicy: Local
   {{- end }}
   # A browser's requests share a session only on one pod.
   sessionAffinity: ClientIP
-  selector:
-    {{- include "flotilla.selector" . | nindent 4 }}
+  {{- include "flotilla.service.common" . | nindent 2 }}
   ports:
     - {name: portal, port: {{ $service.port }}, targetPort: portal}
 {{- end }}

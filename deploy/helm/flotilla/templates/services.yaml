@@ -8,8 +8,7 @@ metadata:
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector:
-    {{- include "flotilla.selector" . | nindent 4 }}
+  {{- include "flotilla.service.common" . | nindent 2 }}
   ports:
     - {name: peers, port: 8082, targetPort: peers}
 ---
@@ -24,12 +23,11 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.sftp.service.type }}
+  {{- include "flotilla.service.type" (list "sftp.service" .Values.sftp.service) | nindent 2 }}
   {{- if ne .Values.sftp.service.type "ClusterIP" }}
   externalTrafficPolicy: {{ .Values.sftp.service.externalTrafficPolicy }}
   {{- end }}
-  selector:
-    {{- include "flotilla.selector" . | nindent 4 }}
+  {{- include "flotilla.service.common" . | nindent 2 }}
   ports:
     - {name: sftp, port: {{ .Values.sftp.service.port }}, targetPort: sftp}
 ---
@@ -40,7 +38,21 @@ metadata:
   labels:
     {{- include "flotilla.labels" . | nindent 4 }}
 spec:
-  selector:
-    {{- include "flotilla.selector" . | nindent 4 }}
+  {{- include "flotilla.service.common" . | nindent 2 }}
+  ports:
+    - {name: admin, port: 8080, targetPort: admin}
+---
+# The Service above has no pod during an outage, when admins need it most.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "flotilla.name" . }}-admin-all
+  labels:
+    {{- include "flotilla.labels" . | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true
+  # Without a quorum, a login to the console is valid on one pod alone.
+  sessionAffinity: ClientIP
+  {{- include "flotilla.service.common" . | nindent 2 }}
   ports:
     - {name: admin, port: 8080, targetPort: admin}

@@ -1,3 +1,5 @@
+{{- $hasShare := include "flotilla.hasShare" . }}
+{{- $joinSecret := (.Values.join).existingSecret }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,7 +10,7 @@ spec:
   serviceName: {{ include "flotilla.name" . }}-peers
   replicas: {{ .Values.replicas }}
   # All at once: a pod is ready when the cluster has a quorum, so a first pod that the others wait for would wait for them after
-  # all were gone. Pod 0 makes the cluster, the others wait for their tokens. An upgrade drains one node at a time all the same.
+  # all were gone. Pod 0 makes the cluster, and the others join it. An upgrade drains one node at a time all the same.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -19,6 +21,9 @@ spec:
     metadata:
       labels:
         {{- include "flotilla.selector" . | nindent 8 }}
+        {{- range $key, $value := omit (.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
       annotations:
         checksum/config: {{ include "flotilla.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
@@ -53,32 +58,8 @@ spec:
         sysctls:
           - {name: net.ipv4.ip_local_reserved_ports, value: {{ include "flotilla.ftp.clusterPorts" . | quote }}}
         {{- end }}
-      {{- if eq (.Values.antiAffinity | default "required") "required" }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  {{- include "flotilla.selector" . | nindent 18 }}
-      {{- else if eq .Values.antiAffinity "preferred" }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    {{- include "flotilla.selector" . | nindent 20 }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
+      {{- with include "flotilla.placement" . | trim }}
+      {{- . | nindent 6 }}
       {{- end }}
       containers:
         - name: flotilla
@@ -95,13 +76,15 @@ spec:
               held() { grep -qsx true /etc/flotilla/maintenance; }
               if held; then echo "maintenance: the node starts when that value is false" >&2; fi
               while held; do sleep 1; done
-              # A pod with an empty volume joins with the token pod-N of the secret {{ include "flotilla.name" . }}-join.
-              # Pod 0 creates the cluster instead, if it has no token and finds no sign of a cluster.
+              # A pod with an empty volume joins with the token pod-N of the secret {{ include "flotilla.name" . }}-join,
+              # or with the join secret. Pod 0 creates the cluster instead, if it has no token and finds no sign of a cluster.
               ordinal=${HOSTNAME##*-}
               if [ "$ordinal" = 0 ]; then export FLOTILLA_FIRST=1; fi
-              export FLOTILLA_SHARED=/srv/flotilla
+              export FLOTILLA_SHARED={{ if $hasShare }}/srv/flotilla{{ end }}
               export FLOTILLA_JOIN_TOKEN_FILE=/join/pod-$ordinal
               export FLOTILLA_NODE__NAME=$HOSTNAME
+              # With this key the node names the members beyond `replicas`. An image of 0.4.0 would refuse it.
+              if flotilla join --help | grep -q join.secret_file; then export FLOTILLA_JOIN__NAMES_FILE=/etc/flotilla/names; fi
               {{- if (.Values.ftp).enabled }}
               first=$(({{ .Values.ftp.firstPassivePort }} + ordinal * {{ .Values.ftp.portsPerPod }}))
               export FLOTILLA_FTP__PASSIVE_PORTS=$first-$((first + {{ .Values.ftp.portsPerPod }} - 1))
@@ -111,8 +94,19 @@ spec:
           env:
             - name: FLOTILLA_JOIN_WAIT
               value: "86400"
+            {{- if or $joinSecret (not $hasShare) }}
+            - name: FLOTILLA_JOIN__CONTACTS
+              value: '["{{ include "flotilla.name" . }}-peers:8082"]'
+            - name: FLOTILLA_JOIN__NAMES_FILE
+              value: /etc/flotilla/names
+            {{- else }}
             - name: FLOTILLA_OTHER_NODES
               value: {{ include "flotilla.name" . }}-peers:8081
+            {{- end }}
+            {{- if $joinSecret }}
+            - name: FLOTILLA_JOIN__SECRET_FILE
+              value: /etc/flotilla-join/secret
+            {{- end }}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             # The address is not set in the script, because a recovery or restore under `kubectl exec` needs it too.
@@ -144,7 +138,7 @@ spec:
           # SIGTERM comes when this has ended: until then the pod takes what the Service still sends it.
           lifecycle:
             preStop:
-              exec: {command: [sleep, "5"]}
+              exec: {command: [sleep, {{ include "flotilla.preStopSeconds" . | quote }}]}
           # Alive: the process answers. A node without a quorum is alive; restarting it would help nobody.
           livenessProbe:
             httpGet: {path: /livez, port: health}
@@ -156,7 +150,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # A pod may wait a day for its token, or for the end of maintenance.
+          # A pod may wait a day to join, or for the end of maintenance.
           startupProbe:
             httpGet: {path: /livez, port: health}
             periodSeconds: 5
@@ -165,9 +159,14 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/flotilla}
+            {{- if $hasShare }}
             - {name: files, mountPath: /srv/flotilla}
+            {{- end }}
             - {name: config, mountPath: /etc/flotilla, readOnly: true}
             - {name: join, mountPath: /join, readOnly: true}
+            {{- if $joinSecret }}
+            - {name: join-secret, mountPath: /etc/flotilla-join, readOnly: true}
+            {{- end }}
             - {name: tmp, mountPath: /tmp}
             {{- if .Values.admin.tlsSecret }}
             - {name: tls, mountPath: /etc/flotilla-tls, readOnly: true}
@@ -192,16 +191,26 @@ spec:
               - {key: flotilla.toml, path: flotilla.toml}
               - {key: extra.toml, path: conf.d/extra.toml}
               - {key: maintenance, path: maintenance}
+              - {key: names, path: names}
         - name: join
           secret:
             secretName: {{ include "flotilla.name" . }}-join
             optional: true
             defaultMode: 0440
+        {{- if $joinSecret }}
+        - name: join-secret
+          secret:
+            secretName: {{ quote $joinSecret }}
+            items: [{key: secret, path: secret}]
+            defaultMode: 0440
+        {{- end }}
         - name: tmp
           emptyDir: {}
+        {{- if $hasShare }}
         - name: files
           persistentVolumeClaim:
             claimName: {{ .Values.files.existingClaim | default (printf "%s-files" (include "flotilla.name" .)) }}
+        {{- end }}
         {{- if .Values.admin.tlsSecret }}
         - name: tls
           secret:
