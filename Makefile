@@ -205,6 +205,10 @@ test-procedures: test-needs test-programs ## the manual's steps for growing, rep
 	set -e; released=$${RELEASED_BIN:-$$(jepsen/scripts/build-release.sh $(RELEASED) $(TARGET))}; \
 	  RELEASED_BIN=$$(realpath -e "$$released") jepsen/pytest.sh procedures $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
+test-kubernetes: test-needs test-programs ## the chart and its manual under real kubelets, with an upgrade (root on Debian, cgroups v1; 20 minutes)
+	set -e; released=$${RELEASED_BIN:-$$(jepsen/scripts/build-release.sh $(RELEASED) $(TARGET))}; \
+	  RELEASED=$(RELEASED) RELEASED_BIN=$$(realpath -e "$$released") jepsen/pytest.sh kubernetes $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+
 ##@ The console and the portal in a browser
 
 BROWSER_TESTS = api/console/browser
@@ -327,7 +331,7 @@ test-long:       ## the long tests with a new seed (or NEW_SEED=n); the simulati
 	$(NEXTEST) --profile models --filterset '$(LARGE_MODELS)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
 	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads test-jobs ARGS="-m ''"
-	$(MAKE) test-procedures ARGS=
+	$(MAKE) test-procedures test-kubernetes ARGS=
 	$(MAKE) test-firefox
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)

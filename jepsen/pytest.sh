@@ -59,6 +59,10 @@ case $suites in
     wrapper=(unshare --mount --net)
     options+=(--timeout 600)
     ;;
+  kubernetes)
+    install_minio
+    options=(--verbose --reruns 0 --timeout 1200 --maxfail 3)
+    ;;
   shares)
     wrapper=("$here/shares/bed.sh" "$TOOLS")
     options=(--verbose --reruns 0 --timeout 1200)
