@@ -97,3 +97,17 @@ def test_a_renewed_certificate_is_served_without_a_restart(installed):
 
     soon(lambda: "second" in served_subject())
     assert installed.run(started) == containers
+
+
+def test_ftp_goes_through_any_pod_also_with_ipv6(installed):
+    installed.run(f"{CERTIFICATE.replace('portal', 'ftp')} -subj /CN=ftp")
+    installed.run(manual("FTP")[0].replace("ADDRESS", "192.0.2.1,ipv6=true"))
+    installed.finds_a_whole_cluster()
+    installed.run("kubectl exec -i sftp-flotilla-0 -- flotilla user add clerk --password-file /dev/stdin <s3.secret")
+
+    # The balancer sends each data connection to the pod after that of its session.
+    curl = 'curl --ssl-reqd --insecure --max-time 20 --user "clerk:$(cat s3.secret)"'
+    url = f"ftp://{installed.address('ftp')}"
+    soon(lambda: installed.run(f"{curl} -T key.pub {url}/"))
+    for _ in range(6):
+        installed.run(f"{curl} {url}/key.pub | cmp - key.pub")

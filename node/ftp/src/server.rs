@@ -55,7 +55,7 @@ impl FtpServer {
         if config.listen.is_empty() {
             return Err(Error::NoListener);
         }
-        let bound = config.listen.iter().map(|listen| bind(listen.address, "ftp.listen"));
+        let bound = config.listen.iter().map(|listen| bind(listen.address));
         let listeners = bound.map(|bound| bound.map(|(listener, _)| listener)).collect::<Result<_, _>>()?;
         let shutdown = Shutdown::default();
         let passive = Arc::new(Passive::new(&config, Arc::clone(&admission)));
@@ -92,10 +92,10 @@ impl FtpServer {
     }
 }
 
-/// Binds the address that `setting` configures, and returns the listener with its actual address.
-pub(crate) fn bind(address: SocketAddr, setting: &'static str) -> Result<(TcpListener, SocketAddr), Error> {
+/// Binds an address of `ftp.listen`, and returns the listener with its actual address.
+fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
     let bound = listener::bind(address).and_then(|listener| listener.local_addr().map(|actual| (listener, actual)));
-    bound.map_err(|error| Error::Bind { address, setting, error })
+    bound.map_err(|error| Error::Bind { address, setting: "ftp.listen", error })
 }
 
 /// Serves a control connection if its client is admitted, and penalizes a client that fails to log in.

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use super::{Client, Incoming, Passive, covers};
 use crate::config::{Config, Listen};
 use crate::relay::{Blocks, Relay};
-use crate::server::{self, Error};
+use crate::server::Error;
 
 /// The maximum number of data connections whose PROXY header is being read.
 const MAX_PENDING_HEADERS: usize = 512;
@@ -50,8 +50,7 @@ impl DataPorts {
         shutdown: Shutdown,
     ) -> Result<Self, Error> {
         let listeners = bind_passive(config)?;
-        let relay_listener =
-            config.relay.as_ref().map(|relay| server::bind(relay.listen, "ftp.relay_port")).transpose()?;
+        let relay_listener = config.relay.as_ref().map(|relay| bind_relay(relay.listen)).transpose()?;
         let blocks = Blocks::new(cluster, config.passive_ports.clone());
         let relay = config.relay.clone().map(|relay| Relay::new(relay, Arc::clone(&blocks)));
         let has_proxy = config.listen.iter().any(|listen| listen.proxy_protocol == ProxyProtocol::Required);
@@ -152,6 +151,17 @@ fn bind_passive(config: &Config) -> Result<Vec<TcpListener>, Error> {
         }
     }
     Ok(listeners)
+}
+
+/// Binds the relay port like the peer port, which takes IPv4 on `[::]` too. Other nodes reach both at one address.
+fn bind_relay(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
+    let bind = || {
+        let listener = std::net::TcpListener::bind(address)?;
+        listener.set_nonblocking(true)?;
+        let actual = listener.local_addr()?;
+        Ok((TcpListener::from_std(listener)?, actual))
+    };
+    bind().map_err(|error| Error::Bind { address, setting: "ftp.relay_port", error })
 }
 
 /// Returns the addresses on which to bind `port`. A wildcard replaces the other addresses of its family.
