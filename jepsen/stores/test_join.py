@@ -4,10 +4,12 @@ import json
 import secrets
 import shutil
 import subprocess
+from types import SimpleNamespace
 
 import pytest
 import requests
 from support.cluster import NO_CLOUD, PROGRAM
+from support.logins import PASSWORD, Console
 from support.processes import Processes, free_port, run, soon
 from support.servers import ok
 
@@ -152,11 +154,23 @@ def test_a_members_name_is_free_only_after_its_removal(founded):
     assert "as node 3" in founded.join("two")[1]
 
 
+def test_the_status_and_the_console_name_an_unlisted_member(founded):
+    assert founded.join("two")[0]
+    founded.write_private("password", PASSWORD)
+    founded.cli("one", "admin", "add", "ann", "--permission", "*", "--password-file", founded.folder / "password")
+    console = Console(SimpleNamespace(admins=[f"http://{founded.admins['one']}"]), "ann")
+    console.log_in()
+    assert "join.names_file" not in console.page("cluster")
+
+    (founded.folder / "names").write_text("one\n")
+
+    for shown in [str(founded.status()["notes"]), console.page("cluster")]:
+        assert "2 (two) is beyond" in shown
+
+
 def test_a_running_learner_is_removed_although_its_endpoint_comes_first(founded):
     assert founded.join("two")[0]
     founded.serve_ready("two")
-    (founded.folder / "names").write_text("one\n")
-    assert any("flotilla cluster remove 2" in note for note in founded.status()["notes"])
 
     endpoints = f"http://{founded.admins['two']},http://{founded.admins['one']}"
     run(PROGRAM, "cluster", "remove", 2, "--endpoint", endpoints, "--token-file", founded.folder / "one/admin.token")
