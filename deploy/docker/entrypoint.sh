@@ -5,8 +5,9 @@
 #   FLOTILLA_FIRST=1                 creates the cluster, unless there is a token or one of the next two shows a cluster
 #   FLOTILLA_SHARED=FOLDER           the volume that all nodes mount
 #   FLOTILLA_OTHER_NODES=HOST:PORT…  the other nodes' health addresses, separated by spaces
-#   FLOTILLA_JOIN__CONTACTS=[…]      join.contacts; the first node then also needs every storage to have no marker
-#   FLOTILLA_JOIN__SECRET_FILE=FILE  join.secret_file; with the contacts, the node joins by this secret
+#
+# With join.contacts, the first node also needs every storage to have no marker. With join.secret_file too, a node joins
+# by that secret. Both may come from the file or from the environment.
 #
 # `serve` is the default; anything else is run as `flotilla …`. FLOTILLA_PROGRAM is for tests outside a container.
 set -eu
@@ -84,6 +85,15 @@ attempt() {
 	wait $!
 }
 
+# Succeeds if a line of the effective configuration begins with this text.
+has_setting() {
+	case $settings in
+	*"
+$1"*) ;;
+	*) return 1 ;;
+	esac
+}
+
 # Tries each way in turn, because a storage may begin to answer, and a token may be a used one.
 create_or_join() {
 	end=$(($(date +%s) + ${FLOTILLA_JOIN_WAIT:-300}))
@@ -91,7 +101,7 @@ create_or_join() {
 		if is_first && attempt init --if-new; then return; fi
 		if [ -s "$token" ] && attempt join --join-token-file "$token"; then return; fi
 
-		if [ -z "${FLOTILLA_JOIN__SECRET_FILE:-}" ]; then
+		if ! has_setting 'join.secret_file = "'; then
 			echo "waiting for a join token in $token" >&2
 		elif attempt join --with-secret; then
 			return
@@ -105,7 +115,8 @@ create_or_join() {
 
 # `init` and `join` rename this folder into place only when it is complete.
 if [ ! -d "$data/identity" ]; then
-	if [ -n "${FLOTILLA_JOIN__CONTACTS:-}" ]; then
+	settings=$("$flotilla" config show --config "$config")
+	if has_setting 'join.contacts = ["'; then
 		create_or_join
 	elif is_first; then
 		"$flotilla" init --config "$config"

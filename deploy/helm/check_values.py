@@ -28,6 +28,8 @@ MISSPELLED = [
     "networkpolicy.enabled=true",
     "networkPolicies.enabled=true",
     "netwrokPolciy.enabled=true",
+    "ntworkPolicy.enabled=true",
+    "sftp.service.loadBalancerSoruceRanges={192.0.2.1}",
 ]
 
 

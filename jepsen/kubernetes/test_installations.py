@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from operator_desk import IMAGE, REPOSITORY, UPGRADE, manual
+from operator_desk import IMAGE, REPOSITORY, STORE_KEY, UPGRADE, manual
 from traffic import traffic
 
 
@@ -23,6 +23,18 @@ def test_rendered_files_give_a_cluster_once_the_bucket_exists(operator):
     assert not operator.succeeds("kubectl exec sftp-flotilla-0 -- test -e /var/lib/flotilla/node/identity")
 
     operator.run(f"mc mb store/{operator.namespace}", "kubectl rollout status statefulset/sftp-flotilla --timeout=4m")
+    operator.add_partner()
+    operator.finds_a_whole_cluster()
+
+
+def test_an_installation_with_a_wrong_key_can_be_corrected(operator):
+    operator.run(operator.bucket_values().replace(f'"{STORE_KEY}"', '"wrong"'))
+    operator.run(manual("Install")[1].replace("--wait", ""))
+    operator.wait_for_log(0, "the access key or its secret is wrong")
+
+    operator.run(f"sed -i s/wrong/{STORE_KEY}/ sftp.yaml", manual("Change the configuration")[1])
+
+    operator.run("kubectl rollout status statefulset/sftp-flotilla --timeout=4m")
     operator.add_partner()
     operator.finds_a_whole_cluster()
 

@@ -92,7 +92,7 @@ def test_the_configuration_changes_under_traffic(installed):
     (installed.folder / "sftp.yaml").write_text(values + "  [sftp]\n  drain_seconds = 120\n")
 
     with traffic(installed):
-        installed.run(*manual("Change the configuration"))
+        installed.run(manual("Change the configuration")[0])
         installed.finds_a_whole_cluster()
 
     shown = installed.run("kubectl exec sftp-flotilla-0 -- flotilla config show")

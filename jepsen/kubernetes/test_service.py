@@ -15,7 +15,7 @@ def test_one_install_gives_three_voters_without_a_share(installed):
 
     claims = installed.run("kubectl get pvc -o name").split()
     assert claims == [f"persistentvolumeclaim/data-sftp-flotilla-{pod}" for pod in range(3)]
-    assert "key.pub" in installed.run(f"mc ls store/{installed.namespace}/partner/")
+    assert "key.pub" in installed.run(f"mc ls store/{installed.namespace}/sftp/partner/")
 
 
 def test_the_session_limit_holds_across_pods(installed):

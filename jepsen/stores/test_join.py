@@ -1,9 +1,13 @@
 """Nodes that join with the secret, and a first node that must not create a second cluster."""
 
 import json
+import os
+import re
 import secrets
 import shutil
+import socket
 import subprocess
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -13,6 +17,7 @@ from support.logins import PASSWORD, Console
 from support.processes import Processes, free_port, run, soon
 from support.servers import ok
 
+REPOSITORY = Path(__file__).parents[2]
 NAMES = ["one", "two", "three"]
 MINIO = pytest.param("minio", marks=pytest.mark.long)
 
@@ -246,6 +251,31 @@ def test_of_two_first_nodes_that_cannot_see_each_other_only_one_admits(machines)
     machines.configure("three")
     assert machines.join("three")[0]
     machines.serve_ready("three")
+
+
+def test_the_manuals_line_creates_the_cluster_once_a_contact_is_out_of_doubt(machines, aside):
+    line = re.search(r"^timeout .*init --if-new.*", (REPOSITORY / "docs/cluster.md").read_text(), re.MULTILINE)[0]
+    line = re.sub(r"flotilla (\w+)", rf"{PROGRAM} \1 --config {machines.folder}/one.toml", line)
+
+    with socket.create_server(("127.0.0.1", int(machines.peers["three"].split(":")[1]))) as stranger:
+        created = aside(run, "sh", "-c", line, env=NO_CLOUD | {"PATH": os.environ["PATH"]})
+        connection, _ = stranger.accept()
+        connection.recv(1)
+        connection.sendall(b"neither a node nor a refusal")
+    created.result()
+    connection.close()
+
+    machines.serve_ready("one")
+
+
+def test_a_container_follows_the_join_section_of_its_file(founded):
+    environment = {"FLOTILLA_PROGRAM": PROGRAM, "FLOTILLA_CONFIG": "two.toml", "FLOTILLA_FIRST": "1"}
+    environment["FLOTILLA_NODE__DATA"] = str(founded.folder / "two")
+
+    founded.spawn("two", "sh", REPOSITORY / "deploy/docker/entrypoint.sh", **NO_CLOUD, **environment)
+
+    soon(lambda: ok(requests.get(f"http://{founded.admins['two']}/readyz")))
+    assert [node["name"] for node in founded.status()["nodes"]] == ["one", "two"]
 
 
 def test_a_short_secret_is_refused(machines):

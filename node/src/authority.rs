@@ -164,7 +164,8 @@ impl ClusterAuthority {
 
         let later = |why| JoinResponse::Refused { why, again: true };
         let policy = self.join_policy.as_ref().ok_or_else(|| later("that node has no join secret".to_owned()))?;
-        policy.check_name(request, &self.handle.state()).await.map_err(later)?;
+        let node = new_node(request);
+        policy.check_name(&node, &self.handle.state()).await.map_err(later)?;
         if self.handle.state().feature_level() < JOIN_SECRETS {
             return Err(later(
                 "the secret needs this version on every node: finish the upgrade, or use a token".into(),
@@ -172,7 +173,7 @@ impl ClusterAuthority {
         }
 
         let actor = format!("{} with the secret from {}", actor(request), from.ip().to_canonical());
-        self.admit(request, Command::AdmitWithSecret(new_node(request)), &actor).await
+        self.admit(request, Command::AdmitWithSecret(node), &actor).await
     }
 
     async fn admit(&self, request: &JoinRequest, command: Command, actor: &str) -> Result<Welcome, JoinResponse> {

@@ -9,8 +9,9 @@ use flotilla_raft::JoinSecret;
 
 const KEY: &str = "join.secret_file";
 const MIN_BITS: usize = 32 * 8;
-/// The fewest different characters. 64 random hexadecimal digits have fewer with a chance below one in 10^11.
-const MIN_VARIETY: usize = 10;
+/// A secret that repeats a run of this length was typed, like `changeme` ten times. 64 random hexadecimal digits do so
+/// with a chance below one in 10^11.
+const MAX_REPEATED_BYTES: usize = 12;
 
 pub fn read(file: &Path) -> Result<JoinSecret> {
     let content = secret_file::bytes(KEY, file)?;
@@ -18,27 +19,40 @@ pub fn read(file: &Path) -> Result<JoinSecret> {
     Ok(JoinSecret::new(&secret))
 }
 
-/// Returns the secret's bytes. Text loses its encoding and its white space, so that copies from any editor are equal.
+/// Returns the secret's bytes. Text loses its encoding, its line ends and its indentation, so that copies from any editor are equal.
 fn parse(content: &[u8]) -> Result<Vec<u8>> {
     let (secret, bits_per_byte) = match printable(content) {
         Some(text) if text.bytes().all(|byte| byte.is_ascii_hexdigit()) => (text.into_bytes(), 4),
-        Some(text) => (text.into_bytes(), 6),
+        Some(text) if is_base64(&text) => (text.into_bytes(), 6),
+        // Other text is likely a placeholder, a path or a sentence, which every node would get alike.
+        Some(text) => (text.into_bytes(), 0),
         None => (content.to_vec(), 8),
     };
 
     let is_long = secret.len() * bits_per_byte >= MIN_BITS;
-    let is_varied = BTreeSet::from_iter(&secret).len() >= MIN_VARIETY;
-    ensure!(is_long && is_varied, "it holds fewer than 32 random bytes: make it with `openssl rand -hex 32`");
+    let runs = secret.windows(MAX_REPEATED_BYTES);
+    let is_varied = BTreeSet::from_iter(runs.clone()).len() == runs.len();
+    ensure!(
+        is_long && is_varied,
+        "it holds fewer than 32 random bytes, in hexadecimal or Base64: make it with `openssl rand -hex 32`"
+    );
     Ok(secret)
 }
 
-/// Returns the content without white space, if it is text. Raw bytes may look like UTF-16, but not like ASCII in it.
+/// Demands both cases of letters, or many paths would pass.
+fn is_base64(text: &str) -> bool {
+    let has_both_cases = text.contains(char::is_uppercase) && text.contains(char::is_lowercase);
+    has_both_cases
+        && text.trim_end_matches('=').bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/".contains(&byte))
+}
+
+/// Returns the content as one line, if it is text. Raw bytes may look like UTF-16, but not like ASCII in it.
 fn printable(content: &[u8]) -> Option<String> {
     let decoded = text::decode(content).ok()?;
     if !decoded.is_ascii() && str::from_utf8(content).is_err() {
         return None;
     }
-    Some(decoded.split_whitespace().collect())
+    Some(decoded.split(['\r', '\n']).map(str::trim).collect())
 }
 
 #[cfg(test)]
@@ -68,9 +82,19 @@ mod tests {
 
     #[test]
     fn base64_passes_and_a_typed_secret_does_not() {
-        assert!(parse(b"q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83vEjRWeJA=\n").is_ok());
+        assert!(parse(b"3m0Zt+Yb1kQv9sXe/7LpHc2RaW5uNd8FjT4GiyKoB6A=\n").is_ok());
 
-        for weak in ["", "\n", "a passphrase with more than 32 characters", &"changeme".repeat(10)] {
+        let typed = [
+            "",
+            "\n",
+            "Correct horse battery staple and some more words here",
+            "CHANGE-ME-replace-this-with-openssl-rand-hex-32",
+            "{{ lookup('file', 'secrets/flotilla_join_secret_file') }}",
+            "/etc/flotilla/secrets/production/cluster/joinsecret",
+            &"0123456789abcdef".repeat(4),
+            &"ChangeMe".repeat(10),
+        ];
+        for weak in typed {
             assert!(parse(weak.as_bytes()).is_err(), "{weak:?}");
         }
     }

@@ -3,8 +3,9 @@
 use std::sync::Weak;
 
 use flotilla_api::read_node_names;
+use flotilla_model::command::NewNode;
 use flotilla_model::{MembershipRefusal, NodeId, State};
-use flotilla_raft::{JoinRequest, JoinSecret};
+use flotilla_raft::JoinSecret;
 use flotilla_session::Core;
 use tokio::task::spawn_blocking;
 
@@ -25,8 +26,8 @@ impl JoinPolicy {
     }
 
     /// Fails unless the operator allows the name, and no other machine has it.
-    pub(super) async fn check_name(&self, request: &JoinRequest, state: &State) -> Result<(), String> {
-        let name = &request.name;
+    pub(super) async fn check_name(&self, node: &NewNode, state: &State) -> Result<(), String> {
+        let name = &node.name;
         let file = self.section.names_file.clone().ok_or("that node has no join.names_file")?;
         let names = spawn_blocking(move || read_node_names(&file)).await.map_err(|error| error.to_string())??;
         if !names.contains(name) {
@@ -35,7 +36,7 @@ impl JoinPolicy {
 
         // Apply refuses this too. But a replaced pod asks again and again until its old node is removed, and each
         // refusal there would be an entry of the log.
-        if let Some(row) = state.nodes().find(|row| row.name == *name && row.public_key != request.public_key) {
+        if let Some(row) = state.nodes().find(|row| row.name == *name && !node.continues_join_of(row)) {
             return Err(MembershipRefusal::NameTaken { name: name.clone(), node: row.id }.to_string());
         }
         Ok(())

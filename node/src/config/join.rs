@@ -39,7 +39,11 @@ impl JoinSection {
         if let Some(file) = &self.secret_file
             && let Err(error) = join_secret::read(file)
         {
-            found.note("join.secret_file", format!("{error:#}"), "give all nodes the same private file");
+            found.note(
+                "join.secret_file",
+                format!("{error:#}"),
+                "give all nodes the same file, which only the service's user can read",
+            );
         }
 
         if let Some(file) = &self.names_file

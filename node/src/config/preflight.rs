@@ -93,7 +93,7 @@ pub fn expiry_warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
             && left < EXPIRY_WARNING
         {
             let what = format!("the certificate expires in {} days", left.as_secs() / 86_400);
-            found.note(key, what, "put a new one there and reload");
+            found.note(key, what, "put a new one there");
         }
     }
     found.problems

@@ -17,7 +17,7 @@ use crate::authority::wall_ms;
 use crate::join_secret;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The most different reasons that one run prints. Some contain a changing number.
+/// One run prints each reason once, and at most this many. Some contain a changing number, and would fill the log.
 const MAX_REASONS: usize = 100;
 
 /// One machine's attempts to join.
@@ -60,7 +60,9 @@ impl SecretJoin<'_> {
         }
 
         if !progress.has_found_node {
-            bail!("no node answers: start the first one, and run the same command again. {IF_ALL_ARE_LOST}");
+            bail!(
+                "no node answers: a new cluster needs `flotilla init` on one machine, and then its start. {IF_ALL_ARE_LOST}"
+            );
         }
         bail!("no node let this machine in within {} s: mend the cause, and run the same command again", time.as_secs())
     }

@@ -184,7 +184,8 @@ pub(super) enum JoinTrust {
     Secret,
 }
 
-/// Returns a connector without a client certificate.
+/// Returns a connector for a machine that has no certificate yet. With [`JoinTrust::Secret`] it accepts any server, so
+/// the caller must believe no answer without a proof.
 pub(super) fn join_connector(trust: JoinTrust) -> Result<(TlsConnector, ServerName<'static>), TlsError> {
     let provider = provider();
     let verifier = JoinVerifier { trust, provider: Arc::clone(&provider) };

@@ -1,4 +1,5 @@
-{{/* The values that the chart reads. The keys below these are not checked. helm/check_values.py compares the list with values.yaml. */}}
+{{/* The values that the chart reads. Keys nested in one of them are not checked, or each free-form map would cause warnings.
+helm/check_values.py compares the list with values.yaml. */}}
 {{- define "flotilla.knownValues" -}}
 global replicas join.existingSecret image.repository image.tag image.pullPolicy imagePullSecrets serviceAccount uid
 sftp.service.type sftp.service.port sftp.service.annotations sftp.service.externalTrafficPolicy
@@ -27,10 +28,10 @@ podMonitor.enabled podMonitor.tokenSecret podMonitor.labels podMonitor.tlsConfig
 {{- $letters := regexReplaceAll "[^a-z]" (lower $path) "" }}
 {{- $hasNetwork := regexMatch "[0-9a-f]*[.:][0-9a-f.:]*/[0-9]+" (toJson $value) }}
 {{- $isNearService := and (regexMatch "service|balancer|range|source" $letters) (not (contains "annotations" $letters)) }}
-{{- if and $value (or (contains "sourcerange" $letters) (and $hasNetwork $isNearService)) }}
+{{- if and $value (or (regexMatch "sourcerange|balancer.*ranges?$" $letters) (and $hasNetwork $isNearService)) }}
 {{- fail (printf "%s is unknown, so the port would stay open: did you mean loadBalancerSourceRanges in sftp.service, ftp.service or portal.service?" $path) }}
 {{- end }}
-{{- if and $value (not $.hasPolicy) (regexMatch "ne[a-z]{1,6}p[ol]{1,3}[ic]|netpol" $letters) }}
+{{- if and $value (not $.hasPolicy) (regexMatch "(ne[a-z]{1,6}|w[or]{1,3}k)p[ol]{1,3}[ic]|netpol" $letters) }}
 {{- fail (printf "%s is unknown, so the ports between the nodes would stay open: did you mean networkPolicy.enabled?" $path) }}
 {{- end }}
 {{- print $path " " }}

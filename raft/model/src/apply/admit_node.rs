@@ -36,11 +36,7 @@ pub(super) fn with_secret(scope: &mut Scope<'_>, command: &NewNode) -> Reply {
     check(command)?;
     let Some(settings) = scope.state.settings.clone() else { return Err(Refusal::NotInitialised) };
 
-    // A node whose join was interrupted asks again with the same key. One that has ever started would have forgotten
-    // its votes, so it must not get its id back.
-    let is_interrupted =
-        |row: &Node| row.name == command.name && row.public_key == command.public_key && row.last_epoch.0 == 0;
-    if let Some(row) = scope.state.nodes().find(|row| is_interrupted(row)) {
+    if let Some(row) = scope.state.nodes().find(|row| command.continues_join_of(row)) {
         return Ok(CommandOutput::Admitted { node: row.id });
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogIndex, NodeId};
+use crate::{LogIndex, Node, NodeId};
 
 /// Stores the hash of a new join token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +31,16 @@ pub struct NewNode {
     pub sftp_address: String,
 }
 
+impl NewNode {
+    /// Returns whether this is the same machine as `row`, whose join was interrupted.
+    ///
+    /// A node that has ever started would have forgotten its votes. One at another address would never be reached.
+    pub fn continues_join_of(&self, row: &Node) -> bool {
+        let is_same = row.name == self.name && row.public_key == self.public_key;
+        is_same && row.peer_address == self.peer_address && row.last_epoch.0 == 0
+    }
+}
+
 /// Removes a node. Its peers refuse it from now on. Its sessions stop counting against users' limits when its lease
 /// ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,7 +51,8 @@ pub struct RemoveNode {
     pub lost: bool,
 }
 
-/// Like [`RemoveNode`], from a proposer that knows which members vote. The state does not.
+/// Like [`RemoveNode`], but with the voters, which the state does not know. Without them, learners would count for the
+/// majority, and one beside a single voter could never be removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveMember {
     pub node: NodeId,

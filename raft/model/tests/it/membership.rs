@@ -92,6 +92,8 @@ fn the_secret_continues_an_interrupted_join_and_never_gives_away_a_members_name(
 
     let other_key = NewNode { public_key: vec![9; 91], ..new_node(2) };
     assert_eq!(world.run(Command::AdmitWithSecret(other_key.clone())), taken);
+    let other_address = NewNode { peer_address: "elsewhere:8082".into(), ..new_node(2) };
+    assert_eq!(world.run(Command::AdmitWithSecret(other_address)), taken);
 
     let version = registered_as("test");
     let first_start = RegisterNode { node: NodeId(2), store: 2, start: 1, nonce: 1, replaces: Epoch(0), version };

@@ -92,7 +92,9 @@ pub enum SecretJoinError {
     OldVersion,
     #[error("that node is starting")]
     Starting,
-    #[error("that node has no usable join.secret_file: run `flotilla config check` there")]
+    #[error(
+        "that node has no usable join.secret_file: run `flotilla config check` there, and restart it if [join] is new"
+    )]
     NoSecret,
     #[error("that node has another join secret, or a proxy between the nodes ends TLS")]
     OtherSecret,
@@ -165,7 +167,7 @@ pub async fn join_with_secret(
     }
 }
 
-/// Whether a node runs at an address.
+/// What a connection to a peer address has shown. Only `Absent` allows the creation of a cluster.
 pub enum Presence {
     Running,
     Absent,
