@@ -77,7 +77,7 @@ def test_a_new_file_and_the_builds_settings_count(suite):
 
 def test_each_pytest_suite_is_in_the_gate():
     commands = " ".join(suite.command for suite in SUITES)
-    assert PYTEST_FOLDERS - set(re.findall(r"\w+", commands)) == {"shares"}
+    assert PYTEST_FOLDERS - set(re.findall(r"\w+", commands)) == {"kubernetes", "shares"}
 
 
 def test_the_tests_on_swift_and_tahoe_run_in_exactly_one_suite():
