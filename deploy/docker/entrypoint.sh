@@ -85,11 +85,10 @@ attempt() {
 	wait $!
 }
 
-# Succeeds if a line of the effective configuration begins with this text.
+# Succeeds if the effective configuration has this text. The commands below name its faults, and write a missing file.
 has_setting() {
-	case $settings in
-	*"
-$1"*) ;;
+	case $("$flotilla" config show --config "$config" 2>/dev/null) in
+	*"$1"*) ;;
 	*) return 1 ;;
 	esac
 }
@@ -101,7 +100,7 @@ create_or_join() {
 		if is_first && attempt init --if-new; then return; fi
 		if [ -s "$token" ] && attempt join --join-token-file "$token"; then return; fi
 
-		if ! has_setting 'join.secret_file = "'; then
+		if [ -z "${FLOTILLA_JOIN__SECRET_FILE:-}" ] && ! has_setting 'join.secret_file = "'; then
 			echo "waiting for a join token in $token" >&2
 		elif attempt join --with-secret; then
 			return
@@ -115,8 +114,7 @@ create_or_join() {
 
 # `init` and `join` rename this folder into place only when it is complete.
 if [ ! -d "$data/identity" ]; then
-	settings=$("$flotilla" config show --config "$config")
-	if has_setting 'join.contacts = ["'; then
+	if [ -n "${FLOTILLA_JOIN__CONTACTS:-}" ] || has_setting 'join.contacts = ["'; then
 		create_or_join
 	elif is_first; then
 		"$flotilla" init --config "$config"
