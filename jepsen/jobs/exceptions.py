@@ -105,9 +105,9 @@ KNOWN_FAULTS = [
     ),
     KnownFault(
         WRONG_SUCCESS,
-        "curl without a temporary name",
+        "curl and asyncssh without a temporary name",
         ["whole", "resumable"],
-        "The connection or the node is lost after the last byte, and curl ignores its failed CLOSE.",
+        "The connection or the node is lost after the last byte, and the client ignores its failed CLOSE.",
         "stores the file",
         loses_close,
     ),
