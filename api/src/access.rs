@@ -58,6 +58,9 @@ pub enum Verb {
     RemoveUpload,
     ListLinks,
     RevokeLink,
+    ListBindings,
+    /// Sets or removes the name by which a person signs on as a user.
+    SetBinding,
     GetStatus,
     CreateToken,
     ListTokens,
@@ -118,7 +121,7 @@ impl Verb {
             Verb::ListActions => Some("view_events"),
             Verb::ResendActions | Verb::DismissActions => Some("*"),
             Verb::ListUploads | Verb::ListLinks => Some("view_users"),
-            Verb::RemoveUpload => Some("edit_users"),
+            Verb::RemoveUpload | Verb::ListBindings | Verb::SetBinding => Some("edit_users"),
             Verb::RevokeLink => Some("revoke_links"),
             Verb::ResetPassword => Some("reset_passwords"),
             Verb::DeleteUser => Some("del_users"),
@@ -181,6 +184,8 @@ impl Verb {
             Verb::GetMove | Verb::ListMoves => true,
             // A directory may give homes and groups that a tenant's admin cannot.
             Verb::ResetDirectoryUser | Verb::CheckDirectories => true,
+            // A tenant could lead any person of the provider into its own account, and get that person's files.
+            Verb::ListBindings | Verb::SetBinding => true,
             // One hook serves all roles.
             Verb::ListActions | Verb::ResendActions | Verb::DismissActions => true,
             Verb::Record(act, RecordKind::Group | RecordKind::Folder) => {
@@ -292,6 +297,8 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Automations/ListExpectedFiles", Verb::of_automation(RecordAction::List)),
     ("/flotilla.admin.v1.Credentials/SetUserTotp", Verb::SetUserTotp),
     ("/flotilla.admin.v1.Credentials/SetUserSetup", Verb::SetUserSetup),
+    ("/flotilla.admin.v1.Credentials/ListBindings", Verb::ListBindings),
+    ("/flotilla.admin.v1.Credentials/SetBinding", Verb::SetBinding),
     ("/flotilla.admin.v1.Credentials/SetAdminTotp", Verb::SetAdminTotp),
     ("/flotilla.admin.v1.Credentials/SetOwnTotp", Verb::SetOwnTotp),
     ("/flotilla.admin.v1.Credentials/ListAuthorities", Verb::ListAuthorities),

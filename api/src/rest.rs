@@ -5,6 +5,7 @@ mod activity;
 mod authorities;
 mod automations;
 mod backups;
+mod bindings;
 mod cluster;
 mod connections;
 mod defender;
@@ -203,7 +204,7 @@ fn route_table() -> Routes {
     records::<RoleSpec>(routes)
 }
 
-/// Adds the routes for one-time codes and SSH authorities.
+/// Adds the routes for one-time codes, sign-on and SSH authorities.
 fn credential_routes(routes: Routes) -> Routes {
     use Method::{Delete, Get, Post, Put};
     use Verb::*;
@@ -212,6 +213,9 @@ fn credential_routes(routes: Routes) -> Routes {
         .route(Delete, "/users/{username}/totp", SetUserTotp, "Removes a user's secret", totp::remove_user)
         .route(Put, "/users/{username}/setup", SetUserSetup, "Demands a user's setup in the portal", setups::open)
         .route(Delete, "/users/{username}/setup", UpdateUser, "Cancels a user's setup", setups::cancel)
+        .route(Get, "/bindings", ListBindings, "The names by which people sign on as users", bindings::list)
+        .route(Put, "/users/{username}/binding", SetBinding, "Binds a user to a name for sign-on", bindings::set)
+        .route(Delete, "/users/{username}/binding", SetBinding, "Removes a user's binding", bindings::remove)
         .route(Put, "/admins/{username}/totp", SetAdminTotp, "Sets an admin's secret for codes", totp::set_admin)
         .route(Delete, "/admins/{username}/totp", SetAdminTotp, "Removes an admin's secret", totp::remove_admin)
         .route(Put, "/admin/totp", SetOwnTotp, "Turns the caller's one-time codes on or off", totp::set_own)

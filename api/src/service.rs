@@ -156,6 +156,7 @@ pub struct Service {
     /// What the node's FTP listeners offer. It is `None` only in tests.
     ftp: Option<dry_run::FtpOffer>,
     lacks_portal: bool,
+    has_portal_sign_on: bool,
     min_password_length: usize,
     revokes_as_sftpgo: bool,
     begun: tokio::time::Instant,
@@ -188,6 +189,7 @@ impl Service {
             core: None,
             ftp: None,
             lacks_portal: false,
+            has_portal_sign_on: false,
             min_password_length: 0,
             revokes_as_sftpgo: false,
             begun: tokio::time::Instant::now(),

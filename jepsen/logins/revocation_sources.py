@@ -7,6 +7,7 @@ from support.directories import Hooks, attempt, whole
 from support.ftp_clients import PASSWORD
 from support.ftp_cluster import PASSWORD_HASH
 from support.logins import get_token, new_admin
+from support.openid import Provider
 from support.portal_cluster import PortalCluster
 from support.servers import ok
 from test_login_certificates import new_key
@@ -72,7 +73,12 @@ def modify(ldap, dn, verb, attribute, value):
 
 
 class Node(PortalCluster):
+    def section(self, node, listeners):
+        portal = super().section(node, listeners) + f"public_url = '{self.url(node)}'\n"
+        return portal + self.provider.settings("portal", self.folder)
+
     def start(self, ldap, etc):
+        self.provider = Provider()
         self.ldap, self.etc, self.hooks = ldap, etc, Hooks()
         self.homes, self.share = self.folder / "files/homes", self.folder / "files/share"
         write_bind_password(ldap)

@@ -16,6 +16,7 @@ from support.logins import CUT
 from support.portal_cluster import Browser, Client
 from support.processes import soon
 from support.servers import ok
+from support.sign_on import Visitor
 from support.subsystem import subsystem
 from test_login_certificates import signed
 
@@ -112,6 +113,22 @@ def logged_in(account, stack):
     return browser
 
 
+def signed_on(account, stack):
+    account.node.cli("sign-on", "bind", account.name, account.id)
+    return gets(stack.enter_context(Visitor(account.node, "portal")).enter(account.id, node=0))
+
+
+def signs_on(account, stack):
+    account.node.cli("sign-on", "bind", account.name, account.id)
+
+    def is_open():
+        browser = stack.enter_context(Visitor(account.node, "portal"))
+        browser.sign_on(account.id, node=0)
+        return gets(browser)()
+
+    return is_open
+
+
 def receipts(account, stack):
     """This request opens no session."""
     client = with_token(account, stack)
@@ -192,6 +209,7 @@ FILE = ["group", "mount", "permission", "pattern"]
 SSH = [*ACCOUNT, *FILE, "ssh"]
 FTP = [*ACCOUNT, *FILE, "ftp", "password", "method"]
 PORTAL = [*ACCOUNT, "http", "portal", "password", "method"]
+SIGN_ON = [*ACCOUNT, *FILE, "http", "portal"]
 LINK = [*ACCOUNT, *FILE, "http", "portal", "sharing"]
 WAYS = {
     "sftp by password": Way(LOGIN, [*SSH, "password", "method"], partial(openssh, "sftp", "password")),
@@ -205,6 +223,8 @@ WAYS = {
     "basic": Way(LOGIN, PORTAL + FILE, partial(anew, basic_session)),
     "token": Way(TICKET, PORTAL + FILE, lambda *both: gets(with_token(*both))),
     "browser": Way(TICKET, PORTAL + FILE, lambda *both: gets(logged_in(*both))),
+    "sign-on": Way("a sign-on to the portal", SIGN_ON, signs_on),
+    "signed-on browser": Way("a browser that has signed on", SIGN_ON, signed_on),
     "receipts": Way(TICKET, PORTAL, receipts),
     "archive": Way(TICKET, PORTAL + FILE, archive),
     "link": Way("a link", LINK, link),

@@ -46,7 +46,8 @@ def cases():
         for way in WAYS
         for kind in WAYS[way].revocations
         # LDAP has no expiry, and gives mounts only through groups.
-        if delay_of(source, kind, way) != "no links" and not (source == "ldap" and kind in ["expiry", "mount"])
+        if delay_of(source, kind, way) not in ["no links", "no sign-on"]
+        and not (source == "ldap" and kind in ["expiry", "mount"])
     ]
     # An edit decides what is stored, so one way in is enough for each source and kind.
     ways = {(source, kind): way for source, kind, way, _ in seeded.sample(cross, len(cross)) if source != "admin"}

@@ -98,9 +98,11 @@ class Hold:
 class Proxy(ThreadingHTTPServer):
     request_queue_size = 1024
 
-    def __init__(self, target):
-        super().__init__(("127.0.0.1", 0), Request)
-        self.target, self.url = target, f"http://127.0.0.1:{self.server_port}"
+    def __init__(self, target, address=("127.0.0.1", 0), tls=None):
+        super().__init__(address, Request)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.target, self.url = target, f"{'https' if tls else 'http'}://{address[0]}:{self.server_port}"
         self.rules, self.seen, self.usual, self.lock = [], [], Request.forward, threading.Lock()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 

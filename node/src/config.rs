@@ -24,6 +24,7 @@ mod rules;
 pub mod service_user;
 mod sftp;
 mod show;
+mod sign_on;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -51,9 +52,10 @@ use self::layers::Origin;
 pub use self::new_file::{NewFile, listener, storage_folder};
 pub use self::notifier::{MailSection, MailTls, ReceiverSection};
 pub use self::port_range::PortRange;
-pub use self::portal::PortalSection;
+pub use self::portal::{PortalSection, is_site_address};
 pub use self::sftp::{SftpSection, identification_flaw};
 pub use self::show::flat;
+pub use self::sign_on::SignOnSection;
 pub use self::storage::{StorageSection, StoresSection};
 
 /// The default configuration path, used by the package and by `init`.
@@ -178,6 +180,9 @@ pub struct AdminSection {
     pub console: bool,
     /// How long a login to the console lasts, from 1 to 720 hours.
     pub console_hours: u64,
+    /// The address at which browsers open the console, such as `https://admin.example.com`. Sign-on needs it.
+    pub public_url: String,
+    pub sign_on: Option<flotilla_sign_on::Settings>,
     /// Addresses or CIDR ranges of proxies. They must name each client in `proxy_header`.
     pub trusted_proxies: Vec<String>,
     /// `proxy-protocol` for proxies that pass TCP through, or `x-forwarded-for` for HTTP proxies.
@@ -275,6 +280,8 @@ impl Default for AdminSection {
             revoke_as_sftpgo: false,
             console: true,
             console_hours: 12,
+            public_url: String::new(),
+            sign_on: None,
             trusted_proxies: Vec::new(),
             proxy_header: AddressHeader::default(),
             tls: None,

@@ -99,6 +99,10 @@ pub fn init(arguments: InitArgs) -> Result<()> {
     if let Some(url) = &translation.database_url {
         replace_private(&arguments.url_file(), format!("{url}\n").as_bytes())?;
     }
+    for (file, secret) in &translation.private_files {
+        replace_private(file, format!("{secret}\n").as_bytes())?;
+        owner::give(data, file)?;
+    }
 
     let token_file = match &arguments.token_out {
         Some(file) => new_secret(file, &token).map(|()| file.clone()),

@@ -7,8 +7,13 @@ use flotilla_cli::{Machine, Recovery};
 
 use crate::config::{ConfigArgs, DEFAULT_CONFIG_PATH};
 
-pub const MACHINE: Machine =
-    Machine { data_folder, recover, restore: crate::restore::run, try_restore: crate::restore::try_in_memory };
+pub const MACHINE: Machine = Machine {
+    data_folder,
+    recover,
+    restore: crate::restore::run,
+    try_restore: crate::restore::try_in_memory,
+    check_sign_on: |config| Box::pin(crate::sign_on::check(config)),
+};
 
 fn data_folder() -> Option<PathBuf> {
     ConfigArgs::of(Path::new(DEFAULT_CONFIG_PATH)).load().ok().map(|loaded| loaded.config.node.data)

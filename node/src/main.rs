@@ -32,6 +32,7 @@ mod renewed_certificates;
 mod restore;
 mod secrets;
 mod serve;
+mod sign_on;
 mod stores;
 mod subsystem;
 mod telemetry;

@@ -41,7 +41,7 @@ Administer it (FLOTILLA_ENDPOINT, FLOTILLA_TOKEN or --token-file)
 
 /// The headings of `--help`, each with its commands.
 const TASKS: [(&str, &str); 7] = [
-    ("Partners and their access", "user group folder role directory authority import"),
+    ("Partners and their access", "user group folder role directory sign-on authority import"),
     ("What happens", "session login ban events"),
     ("Files and limits", "quota transfer-quota retention upload link move action automation"),
     ("Admins", "admin token api-key"),

@@ -19,6 +19,16 @@ pub fn of(data: &Path) -> std::io::Result<std::fs::Metadata> {
     nearest(&std::path::absolute(data)?).metadata()
 }
 
+/// Hands a private file that root has made to the owner of `data`, so that the service can read it.
+pub fn give(data: &Path, file: &Path) -> std::io::Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+
+    let service = of(data)?;
+    std::os::unix::fs::chown(file, Some(service.uid()), Some(service.gid()))
+}
+
 /// Warns if root serves another user's data folder. That user cannot open the homes and files that the node then makes.
 pub fn warn_if_root(data: &Path) {
     let Ok(folder) = data.metadata() else { return };

@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use flotilla_ssh::AlgorithmList;
@@ -31,6 +31,8 @@ pub struct Translation {
     pub commands: Vec<Vec<String>>,
     /// The URL of the users' database, with its password.
     pub database_url: Option<String>,
+    /// The secrets that the new settings name, each with its file.
+    pub private_files: Vec<(PathBuf, String)>,
 }
 
 /// Reads `source`, and tells its product by its content. The commands expect the database's URL in `url_file`.

@@ -151,9 +151,10 @@ fn top_bar(cx: &Context, is_live: bool) -> Markup {
 
 fn account_menu(cx: &Context) -> Markup {
     let theme = cx.visit.cookies.theme().unwrap_or_default();
+    let admin = cx.caller.admin().map_or("", |name| name.as_str());
     html! {
         details #account .menu {
-            summary { (ui::text(cx.caller.admin().map_or("", |name| name.as_str()))) (Icon::Open) }
+            summary { (ui::text(cx.caller.person().map_or(admin, |person| &person.name))) (Icon::Open) }
             div.card {
                 a href=(ui::url("/account", &[])) { "Your profile" }
                 button.scripted type="button" data-dialog="shortcuts" { "Keyboard shortcuts" }

@@ -14,6 +14,7 @@ mod pages;
 mod reply;
 mod route;
 mod serve;
+mod sign_on;
 mod ui;
 mod visit;
 
@@ -26,6 +27,7 @@ use axum::extract::State;
 use axum::response::Redirect;
 use axum::routing::{any, get, post};
 use flotilla_api::{Service, Verb};
+use flotilla_sign_on::SignOn;
 
 use self::route::RouteKind;
 
@@ -36,6 +38,7 @@ pub const BASE: &str = "/web/admin";
 #[derive(Clone)]
 pub struct Config {
     pub login_lifetime: Duration,
+    pub sign_on: Option<Arc<SignOn>>,
     /// `None` if this node serves no FTPS.
     pub ftps: Option<FtpsListener>,
     pub sftp_address: Option<PublicAddress>,
@@ -76,7 +79,7 @@ struct Console {
 
 /// Builds the console's router. A `CancellationToken` in a request's extensions ends its live stream.
 pub fn routes(service: Arc<Service>, config: Config) -> Router {
-    let mut router = login::routes().merge(assets::routes());
+    let mut router = login::routes().merge(sign_on::routes()).merge(assets::routes());
     for route in pages::ROUTES.iter() {
         let handler = move |State(console), visit, body| serve::serve(console, route, visit, body);
         let by_method = if route.kind == RouteKind::Page { get(handler) } else { post(handler) };

@@ -22,7 +22,13 @@ pub fn routes() -> Router<Console> {
 }
 
 async fn show(State(console): State<Console>, visit: Visit) -> Response {
-    login_page(&console, &visit, &Fields::from_iter([("next", visit.query.get("next"))]), None)
+    let next = next_page(visit.query.get("next"));
+    let page = login_page(&console, &visit, &Fields::from_iter([("next", next)]), None);
+
+    match &console.config.sign_on {
+        Some(sign_on) => sign_on.pass_through(&visit.cookies, next, page),
+        None => page,
+    }
 }
 
 async fn log_in(State(console): State<Console>, visit: Visit, body: Body) -> Response {
@@ -33,7 +39,7 @@ async fn log_in(State(console): State<Console>, visit: Visit, body: Body) -> Res
     match new_token(&console, &visit, &form).await {
         Ok(token) => {
             let cookie = visit.cookies.set_token(&token, console.config.login_lifetime.as_secs());
-            (cookie, visit.redirect(next_page(&form))).into_response()
+            (cookie, visit.cookies.forget_sign_on(), visit.redirect(next_page(form.get("next")))).into_response()
         }
         Err(error) => login_page(&console, &visit, &form, Some(&error)),
     }
@@ -51,15 +57,14 @@ async fn new_token(console: &Console, visit: &Visit, form: &Fields) -> Result<St
     console.service.log_in_browser(name, password, form.get("code"), visit.source, console.config.login_lifetime).await
 }
 
-/// Returns the page that the form asks for next, if it is a page of the console.
-fn next_page(form: &Fields) -> &str {
-    let next = form.get("next");
+/// Returns the page that a browser asks for next, if it is a page of the console.
+pub fn next_page(next: &str) -> &str {
     let path = next.split('?').next().unwrap_or_default();
     let is_page = crate::route_table().any(|(method, known, _)| method == "GET" && ui::url(known, &[]) == path);
     if is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) { next } else { BASE }
 }
 
-fn login_page(console: &Console, visit: &Visit, values: &Fields, error: Option<&ApiError>) -> Response {
+pub fn login_page(console: &Console, visit: &Visit, values: &Fields, error: Option<&ApiError>) -> Response {
     let is_first_run = !console.service.has_admins();
     let values = values.without(if is_first_run { &[] } else { &["password", "code"] });
     let form = Form::new(&values, error);
@@ -67,14 +72,18 @@ fn login_page(console: &Console, visit: &Visit, values: &Fields, error: Option<&
         true => ("Create the first admin", "Create and log in", first_run_fields(&form)),
         false => ("Log in", "Log in", login_fields(&form)),
     };
+    let next = next_page(values.get("next"));
+    let sign_on = console.config.sign_on.as_ref().filter(|_| !is_first_run);
     let content = html! {
         form.card.narrow.form method="post" action=(ui::url("/login", &[])) {
             h1 { (title) }
             @if console.service.is_isolated() {
                 (ui::notice(Tone::Bad, "This node has no quorum. You can log in to read, for 15 minutes.", ""))
             }
-            (form.problem()) (fields) (ui::hidden([("next", next_page(&values))]))
-            button.button.main { (button) }
+            (form.problem())
+            @if let Some(sign_on) = sign_on { (sign_on.link(next)) }
+            (fields) (ui::hidden([("next", next)]))
+            button.button.main[sign_on.is_none()] { (button) }
         }
     };
     frame::without_login(visit, Page::new(title, content).with_error(error))
@@ -114,12 +123,14 @@ async fn log_out(State(console): State<Console>, visit: Visit, body: Body) -> Re
             failure::without_login(&visit, &ApiError::new(Code::Unavailable, text))
         }
     };
-    (visit.cookies.set_token("", 0), response).into_response()
+    (visit.cookies.set_token("", 0), visit.cookies.forget_sign_on(), response).into_response()
 }
 
 async fn set_theme(visit: Visit, body: Body) -> Response {
     match visit.read_form(body).await {
-        Ok(form) => (visit.cookies.set_theme(form.get("theme")), visit.redirect(next_page(&form))).into_response(),
+        Ok(form) => {
+            (visit.cookies.set_theme(form.get("theme")), visit.redirect(next_page(form.get("next")))).into_response()
+        }
         Err(error) => failure::without_login(&visit, &error),
     }
 }

@@ -1,13 +1,18 @@
-//! The gRPC service `Credentials`: secrets for one-time codes, and SSH authorities.
+//! The gRPC service `Credentials`: secrets for one-time codes, bindings for sign-on, and SSH authorities.
 
+use flotilla_auth::name;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::credentials_server::Credentials;
 use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
-use super::reply::{answer, caller, request_id, result};
+use super::reply::{answer, caller, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
 use crate::service::records::setups::SetupDemand;
+use crate::service::request::rows::PageRequest;
+
+/// The prefix that ties a page token to the list of bindings.
+const BINDINGS: &str = "bindings";
 
 #[flotilla_macros::async_impl]
 impl Credentials for GrpcAdapter {
@@ -34,6 +39,41 @@ impl Credentials for GrpcAdapter {
         let demand = (!cancel).then_some(SetupDemand { password, codes, hours });
         let changed = self.service.set_user_setup(&caller, request_id(&id)?, &username, demand).await?;
         Ok(answer(changed.index, v1::SetUserSetupResponse { result: Some(result(&changed)) }))
+    }
+
+    async fn list_bindings(
+        &self,
+        request: Request<v1::ListBindingsRequest>,
+    ) -> Result<Response<v1::ListBindingsResponse>, Status> {
+        let caller = caller(&request)?;
+        let message = request.into_inner();
+        let size = page_size(message.page_size)?;
+        let after = page_after(BINDINGS, &message.page_token, name::username)?.map(|name| name.to_string());
+
+        let page = PageRequest { after: after.unwrap_or_default(), limit: size + 1, ..PageRequest::default() };
+        let (state, mut bindings) = self.service.bindings(&caller, page).await?;
+        let has_more = bindings.len() > size;
+        bindings.truncate(size);
+
+        let last = bindings.last().filter(|_| has_more);
+        let next_page_token = last.map(|last| page_token(&state, BINDINGS, &last.username)).unwrap_or_default();
+        let log_index = state.applied_index();
+        Ok(answer(log_index, v1::ListBindingsResponse { bindings, next_page_token, log_index }))
+    }
+
+    async fn set_binding(
+        &self,
+        request: Request<v1::SetBindingRequest>,
+    ) -> Result<Response<v1::SetBindingResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::SetBindingRequest { username, name, remove, request_id: id } = request.into_inner();
+        if remove && !name.is_empty() {
+            return Err(ApiError::field("name", "it must be empty with remove").into());
+        }
+
+        let name = (!remove).then_some(name.as_str());
+        let changed = self.service.set_binding(&caller, request_id(&id)?, &username, name).await?;
+        Ok(answer(changed.index, v1::SetBindingResponse { result: Some(result(&changed)) }))
     }
 
     async fn set_admin_totp(

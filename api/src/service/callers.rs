@@ -5,6 +5,7 @@ pub mod browser;
 pub(crate) mod identity;
 pub(super) mod local_logins;
 mod own_password;
+pub mod sign_on;
 pub(super) mod throttle;
 pub mod tokens;
 pub mod totp;

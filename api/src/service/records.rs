@@ -2,6 +2,7 @@
 
 mod authorities;
 pub mod bans;
+mod bindings;
 pub mod dry_run;
 pub mod filesystem;
 pub mod folders;

@@ -59,8 +59,8 @@ fn changes(verb: Verb) -> bool {
         PutBan | DeleteBan | ResetDirectoryUser => true,
         ListBans | CheckDirectories => false,
         SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
-        SetUserSetup => true,
-        ListAuthorities => false,
+        SetUserSetup | SetBinding => true,
+        ListAuthorities | ListBindings => false,
         // It changes only a restored cluster.
         AllowRemovals => false,
         ResendActions | DismissActions | RemoveUpload | RevokeLink | ChangePassword | ResetPassword => true,
@@ -166,6 +166,7 @@ async fn alike() -> (Server, String) {
     let request = v1::CreateUserRequest { user: Some(user(MOVING)), ..Default::default() };
     server.users().create_user(request).await.expect("made");
     crate::links::make(&server, MOVING);
+    credentials::say(&server, Verb::SetBinding, MOVING, "").await.expect("bound");
     let start = v1::StartMoveRequest { username: MOVING.into(), home_dir: new_home(MOVING), ..Default::default() };
     server.moves().start_move(start).await.expect("begun");
     accounts::add_outside_user(&server);

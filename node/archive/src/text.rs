@@ -36,6 +36,7 @@ impl EventText {
                 Detail::DeliveredFrom(..) | Detail::DeliveredTo(..) => {}
                 Detail::SentAs(own) => text.add("sent_as", &path(own)),
                 Detail::Label(label) => text.add("label", label),
+                Detail::Subject(subject) => text.add("subject", subject),
                 Detail::Method(method) => text.add("method", method),
                 Detail::Protocol(stored) => {
                     let StoredProtocol { name, tls, link } = StoredProtocol::parse(stored);

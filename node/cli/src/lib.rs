@@ -34,6 +34,7 @@ mod rule_fields;
 mod secret;
 mod session;
 mod shared_fields;
+mod sign_on;
 mod ssh_clients;
 #[cfg(test)]
 mod tests;
@@ -57,7 +58,7 @@ use tokio::runtime::Runtime;
 pub use self::confirm::confirm;
 use self::connect::Client;
 use self::failure::CliError;
-pub use self::machine::{Machine, Recovery, RestoreArgs};
+pub use self::machine::{Machine, Recovery, RestoreArgs, SignOnSite};
 pub use self::output::Output;
 
 const CONNECTION_HEADING: &str = "Connection";
@@ -109,6 +110,9 @@ pub enum AdminCommand {
     /// Shows the hooks and servers that check logins.
     #[command(subcommand)]
     Directory(directory::DirectoryCommand),
+    /// Checks single sign-on, binds users to people, and revokes a person's tokens.
+    #[command(subcommand)]
+    SignOn(sign_on::SignOnCommand),
     /// Manages the lists of blocked and safe addresses.
     #[command(subcommand)]
     Ban(ban::BanCommand),
@@ -223,6 +227,9 @@ async fn execute(command: AdminCommand, globals: Globals, machine: &Machine) -> 
     if let AdminCommand::Cluster(cluster::ClusterCommand::Recover { config, others_are_lost }) = &command {
         return cluster::recover(machine, config, *others_are_lost);
     }
+    if let AdminCommand::SignOn(sign_on::SignOnCommand::Check { config }) = &command {
+        return sign_on::check(machine, config).await;
+    }
     // Some of these commands need no cluster.
     if let AdminCommand::Events(arguments) = command {
         return events::run(arguments, &globals, &mut std::io::stdout()).boxed_local().await;
@@ -252,6 +259,7 @@ async fn execute(command: AdminCommand, globals: Globals, machine: &Machine) -> 
         AdminCommand::Session(command) => session::run(&client, command).boxed_local(),
         AdminCommand::Directory(command) => directory::run(&client, command).boxed_local(),
         AdminCommand::Login(command) => login::run(&client, command).boxed_local(),
+        AdminCommand::SignOn(command) => sign_on::run(&client, command).boxed_local(),
         AdminCommand::Ban(command) => ban::run(&client, command).boxed_local(),
         AdminCommand::Quota(command) => quota::run(&client, command).boxed_local(),
         AdminCommand::Move(command) => moves::run(&client, command).boxed_local(),

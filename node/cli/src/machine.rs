@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use flotilla_model::State;
+use futures::future::BoxFuture;
 
 pub struct Machine {
     /// Returns the data folder of the installed node.
@@ -14,6 +15,15 @@ pub struct Machine {
     pub restore: fn(&RestoreArgs) -> Result<Vec<String>>,
     /// Tries a restore of a saved state in memory, with the file of its cluster key. Returns the number of secrets.
     pub try_restore: fn(&State, &Path) -> Result<usize>,
+    /// Checks each `sign_on` section of a configuration file against its provider.
+    pub check_sign_on: fn(&Path) -> BoxFuture<'_, Result<Vec<SignOnSite>>>,
+}
+
+pub struct SignOnSite {
+    pub section: &'static str,
+    pub issuer: String,
+    pub redirect_uri: String,
+    pub fault: Option<String>,
 }
 
 pub struct Recovery {

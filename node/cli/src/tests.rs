@@ -24,6 +24,7 @@ const NO_NODE: Machine = Machine {
     recover: |_| anyhow::bail!("no node"),
     restore: |_| anyhow::bail!("no node"),
     try_restore: |_, _| anyhow::bail!("no node"),
+    check_sign_on: |_| Box::pin(async { anyhow::bail!("no node") }),
 };
 
 struct Ready;

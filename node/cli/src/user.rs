@@ -43,6 +43,9 @@ pub enum UserCommand {
         /// Format of the given password.
         #[arg(long, value_enum, default_value_t)]
         password_kind: PasswordKind,
+        /// Binds the user to this name at the identity provider. It then gets no password unless you give one.
+        #[arg(long, value_name = "NAME")]
+        sign_on: Option<String>,
         /// Creates the user in the disabled state.
         #[arg(long)]
         disabled: bool,
@@ -199,12 +202,18 @@ const COLUMNS: &[&str] = &[
 
 pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -> Result<Output, CliError> {
     match command {
-        UserCommand::Add { username, fields, password, password_kind, disabled, folders, dry_run } => {
+        UserCommand::Add { username, fields, password, password_kind, sign_on, disabled, folders, dry_run } => {
+            let no_password = password.no_password || (sign_on.is_some() && password.password_file.is_none());
+            let password = PasswordSource { no_password, ..password };
             let request = creation(client, username, *fields, (password, password_kind), disabled, folders)?;
+            if sign_on.is_none() && lacks_login(&request) {
+                return Err(CliError::usage("a user needs a password or a public key to log in"));
+            }
+
             if dry_run {
                 return preview::output(client.previews().create_user(request).await, false);
             }
-            add(client, request).await
+            add(client, request, sign_on.as_deref()).await
         }
         UserCommand::MakeFolders { username } => folders::make(client, username).await,
         UserCommand::Check(arguments) => dry_run::check(client, arguments).await,
@@ -315,12 +324,14 @@ fn creation(
         user.status = v1::UserStatus::Disabled.into();
     }
     let password = password.read(&username)?;
-    if password.is_none() && user.public_keys.is_empty() && !has_other_login(&user) {
-        return Err(CliError::usage("a user needs a password or a public key to log in"));
-    }
     let (make_folders, preset) = (make_folders || preset.is_some(), preset.unwrap_or_default());
     let request_id = client.request_id.clone();
     Ok(v1::CreateUserRequest { user: Some(user), password, request_id, preset, make_folders })
+}
+
+fn lacks_login(request: &v1::CreateUserRequest) -> bool {
+    let has_login = |user: &v1::User| !user.public_keys.is_empty() || has_other_login(user);
+    request.password.is_none() && !request.user.as_ref().is_some_and(has_login)
 }
 
 /// Returns whether a certificate, a directory or sshd may let the user in. A group may allow certificates.
@@ -331,15 +342,21 @@ fn has_other_login(user: &v1::User) -> bool {
         || flotilla_model::LoginMethods::denies_all(denied)
 }
 
-async fn add(client: &Client, request: v1::CreateUserRequest) -> Result<Output, CliError> {
+async fn add(client: &Client, request: v1::CreateUserRequest, sign_on: Option<&str>) -> Result<Output, CliError> {
     let username = request.user.as_ref().map(|user| user.username.clone()).unwrap_or_default();
     let make_folders = request.make_folders;
     let answer = client.users().create_user(request).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
+    let mut warnings = Vec::new();
+    if let Some(name) = sign_on {
+        warnings = super::sign_on::bind_new_user(client, &username, name).await?;
+    }
     if make_folders {
         folders::require_made(&username, &answer)?;
     }
-    Ok(with_user(Output::changed(&format!("user {username} is created"), answer.result), answer.user))
+
+    let output = Output::changed(&format!("user {username} is created"), answer.result).with_warnings(&warnings);
+    Ok(with_user(output, answer.user))
 }
 
 async fn change_mounts(client: &Client, command: MountCommand) -> Result<Output, CliError> {

@@ -1,4 +1,4 @@
-//! A site's cookies: the login token, the colour theme, and the result of the last change.
+//! A site's cookies: the login token, the steps of a sign-on, the colour theme, and the result of the last change.
 //!
 //! The login token is the key of all signatures, so every node can verify them.
 
@@ -14,6 +14,10 @@ pub type SetCookie = AppendHeaders<[(HeaderName, String); 1]>;
 
 const THEME: &str = "-theme";
 const NOTICE: &str = "-notice";
+const ATTEMPT: &str = "-attempt";
+const SIGNED_ON: &str = "-signed-on";
+const ATTEMPT_SECONDS: u64 = 600;
+const SIGNED_ON_SECONDS: u64 = 7 * 24 * 3_600;
 const THEME_SECONDS: u64 = 365 * 24 * 3_600;
 const NOTICE_SECONDS: u64 = 60;
 /// The longest notice. Browsers drop a cookie of more than 4,096 bytes.
@@ -44,6 +48,30 @@ impl Cookies {
 
     pub fn set_token(&self, token: &str, seconds: u64) -> SetCookie {
         self.set("", token, seconds)
+    }
+
+    /// Returns the secrets of the sign-on that this browser has begun last.
+    pub fn sign_on_attempt(&self) -> &str {
+        self.get(ATTEMPT)
+    }
+
+    /// An empty text removes the cookie.
+    pub fn set_sign_on_attempt(&self, attempt: &str) -> SetCookie {
+        self.set(ATTEMPT, attempt, if attempt.is_empty() { 0 } else { ATTEMPT_SECONDS })
+    }
+
+    /// Returns whether the browser's last login was a sign-on, which the person has not logged out of.
+    pub fn has_signed_on(&self) -> bool {
+        !self.get(SIGNED_ON).is_empty()
+    }
+
+    pub fn mark_sign_on(&self) -> SetCookie {
+        self.set(SIGNED_ON, "yes", SIGNED_ON_SECONDS)
+    }
+
+    /// Removes the mark of a sign-on, if there is one. The login page then waits for the person's choice.
+    pub fn forget_sign_on(&self) -> Option<SetCookie> {
+        self.has_signed_on().then(|| self.set(SIGNED_ON, "", 0))
     }
 
     /// Returns the chosen theme, or `None` to follow the system.

@@ -165,6 +165,9 @@ async function repeatAfterLogin() {
   }
 
   one(".logged-out", queue).hidden = true;
+  // The page's forms, and the files that are chosen from now on, need the new token too.
+  for (const input of all('[name="csrf"]')) input.setAttribute("value", csrf);
+  for (const item of waiting) item.csrf = csrf;
   for (const item of loggedOut.splice(0)) {
     item.csrf = csrf;
     enqueue(item);
@@ -486,6 +489,8 @@ async function load(address, { isRefresh = false, body } = {}) {
   if (isRefresh && (!html || !response?.ok || response.redirected || location.href !== address)) return;
   if (!html || !response) return alert("No answer came. The uploads go on.");
   const page = parse(html);
+  // Sign-on leaves this site, which would end the uploads. So it gets a tab of its own.
+  if (isRunning && one("a.sign-on", page)) return one(".logged-out", queue).removeAttribute("hidden");
   if (response.url !== location.href) history.pushState(null, "", response.url);
   if (isRefresh) {
     for (const box of all('[form="selection"]:checked')) {
@@ -517,6 +522,7 @@ async function onClick(event) {
     );
   }
   if (!link || link.hash || !isRunning || event.ctrlKey || event.metaKey) return;
+  if (link.target) return;
   // The page of a refused download must not replace this one.
   if (link.hasAttribute("data-file")) return link.setAttribute("target", "_blank");
   event.preventDefault();

@@ -89,7 +89,17 @@ impl Call {
     /// Returns the browser's user with the form that it has posted.
     pub async fn visitors_form(&self) -> Outcome<(Holder, Fields)> {
         let form = self.form().await?;
-        let holder = self.visitor().await?;
+        let holder = self.visitor().await;
+
+        let has_ended = match &holder {
+            Ok(_) => !self.cookies.matches_form(&form),
+            Err(failure) => failure.status == StatusCode::UNAUTHORIZED,
+        };
+        if has_ended && self.cookies.has_signed_on() {
+            self.form_of_ended_login.get_or_init(|| form.clone());
+        }
+
+        let holder = holder?;
         self.check_csrf(form.get(CSRF)).map(|()| (holder, form))
     }
 

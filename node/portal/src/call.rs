@@ -1,6 +1,6 @@
 //! One request: its headers, cookies, query and body.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -37,6 +37,8 @@ pub(crate) struct Call {
     pub head: Parts,
     pub query: Fields,
     pub cookies: Cookies,
+    /// A form that came after its sign-on had ended. The page of the refusal keeps it.
+    pub form_of_ended_login: OnceLock<Fields>,
     body: Mutex<Body>,
 }
 
@@ -53,8 +55,9 @@ impl Call {
         let query = read_fields(head.uri.query().unwrap_or_default().as_bytes())?;
         let cookies = read_cookies(&portal, &head, has_tls, "flotilla-portal");
         let body = Body::new(body).into();
+        let form_of_ended_login = OnceLock::new();
 
-        let call = Call { portal, client, peer, has_tls, connection, head, query, cookies, body };
+        let call = Call { portal, client, peer, has_tls, connection, head, query, cookies, form_of_ended_login, body };
         let agent = call.header("user-agent");
         call.connection.set_client_version(agent[..agent.len().min(MAX_AGENT_BYTES)].to_owned());
         Ok(call)

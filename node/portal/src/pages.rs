@@ -10,6 +10,7 @@ pub mod receipts;
 mod selection;
 pub mod setup;
 pub mod share;
+pub mod sign_on;
 
 use std::sync::LazyLock;
 

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use axum::response::{IntoResponse, Redirect, Response};
+use flotilla_sign_on::{CALLBACK_PATH, START_PATH};
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::Incoming;
 
 use crate::call::Call;
 use crate::client::Client;
 use crate::failure::{Failure, Outcome};
-use crate::pages::{self, account, browse, links, login, receipts, setup, share};
+use crate::pages::{self, account, browse, links, login, receipts, setup, share, sign_on};
 use crate::{conditions, files, guest, path, sftpgo};
 
 pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Response {
@@ -46,6 +47,12 @@ async fn route(call: &Call) -> Outcome {
     }
 
     let address = call.head.uri.path();
+    match (call.method(), address, &call.portal.config.sign_on) {
+        ("GET", START_PATH, Some(provider)) => return Ok(sign_on::begin(call, provider).await),
+        ("GET", CALLBACK_PATH, Some(provider)) => return Ok(sign_on::finish(call, provider).await),
+        _ => {}
+    }
+
     let below = address.strip_prefix('/').unwrap_or("?");
     let (first, rest) = below.split_once('/').unwrap_or((below, ""));
     match (call.method(), first, rest) {
@@ -102,6 +109,9 @@ fn explain(call: &Call, failure: Failure) -> Response {
             failure
         }
         .into_json();
+    }
+    if let Some(form) = call.form_of_ended_login.get() {
+        return sign_on::kept_form(call, form);
     }
     match call.head.uri.path() {
         _ if failure.needs_setup => Redirect::to("/setup").into_response(),

@@ -9,6 +9,7 @@ use flotilla_net::listener::{self, Listen};
 use flotilla_net::trusted_proxies::TrustedProxies;
 use flotilla_net::{Admission, Shutdown, accept};
 use flotilla_session::{Core, Protocol};
+use flotilla_sign_on::SignOn;
 use futures::future::BoxFuture;
 use rustls::ServerConfig;
 use rustls::server::ResolvesServerCert;
@@ -32,6 +33,7 @@ pub struct Config {
     pub proxies: TrustedProxies,
     pub title: String,
     pub login_time: Duration,
+    pub sign_on: Option<SignOn>,
     pub max_link_days: u32,
     /// The time that transfers get to finish after a drain has begun.
     pub drain: Duration,

@@ -42,6 +42,7 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     address_ranges(config, &mut found);
     sftp(config, &mut found);
     admin(config, &mut found);
+    super::sign_on::check(config, &mut found);
     listeners(config, &mut found);
     if let Some(ftp) = config.served_ftp() {
         ftp.check(config, &mut found);
@@ -240,6 +241,7 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
         ftp.warn(&mut found);
     }
     config.sftp.warn_of_weak_algorithms(&mut found);
+    super::sign_on::warn(config, &mut found);
     super::frozen::warn(layers, &mut found);
     found.problems.extend(misread_values(config, layers));
     if cover_all_addresses(&config.sftp.trusted_proxies) {

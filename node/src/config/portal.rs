@@ -31,6 +31,7 @@ pub struct PortalSection {
     /// How long a new link may last.
     #[schemars(range(min = 1, max = 3_650))]
     pub max_link_days: u32,
+    pub sign_on: Option<flotilla_sign_on::Settings>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -54,6 +55,7 @@ impl Default for PortalSection {
             title,
             login_hours: 12,
             max_link_days: 30,
+            sign_on: None,
         }
     }
 }
@@ -68,10 +70,7 @@ impl PortalSection {
             let what = format!("missing, but {} is not on loopback", open.address);
             found.note("portal.tls", what, "give certificate_file and key_file");
         }
-        let host = ["https://", "http://"].iter().find_map(|scheme| self.public_url.strip_prefix(scheme));
-        let is_address =
-            host.and_then(|host| flotilla_console::PublicAddress::parse(host.trim_end_matches('/'))).is_some();
-        if !self.public_url.is_empty() && !is_address {
+        if !self.public_url.is_empty() && !is_site_address(&self.public_url) {
             let what = format!("{:?} is not the address of a whole site", self.public_url);
             found.note("portal.public_url", what, "give https://HOST or https://HOST:PORT");
         }
@@ -83,4 +82,10 @@ impl PortalSection {
             }
         }
     }
+}
+
+/// Returns whether a URL has a scheme and a host, and no path.
+pub fn is_site_address(url: &str) -> bool {
+    let host = ["https://", "http://"].iter().find_map(|scheme| url.strip_prefix(scheme));
+    host.and_then(|host| flotilla_console::PublicAddress::parse(host.trim_end_matches('/'))).is_some()
 }

@@ -69,6 +69,11 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     log_file(config, &mut found);
     hook(config, &mut found);
     notifier(config, &mut found);
+    for section in config.sign_on_sections() {
+        if let Err(error) = crate::sign_on::open(section) {
+            found.note(section.key, format!("{error:#}"), "see docs/sign-on.md");
+        }
+    }
     for (number, section) in config.directory.iter().enumerate() {
         if let Err(error) = crate::directory::preflight(section) {
             found.note(&format!("directory[{number}]"), format!("{error:#}"), "see docs/directories.md");

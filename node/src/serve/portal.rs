@@ -29,6 +29,7 @@ pub(super) fn start(
         proxies: portal.proxies()?,
         title: portal.title.clone(),
         login_time: Duration::from_secs(u64::from(portal.login_hours) * 3_600),
+        sign_on: config.portal_sign_on().map(crate::sign_on::open).transpose()?,
         max_link_days: portal.max_link_days,
         drain: config.sftp.limits()?.drain,
         is_ready: Box::new(move || readiness.reasons().is_empty()),

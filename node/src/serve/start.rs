@@ -117,6 +117,7 @@ async fn api_server(
         .with_core(Arc::clone(&services.core))
         .with_ftp(ftp::offer(config))
         .with_portal(config.served_portal().is_some())
+        .with_portal_sign_on(config.portal_sign_on().is_some())
         .with_codes(Arc::clone(&services.codes))
         .with_archive(Arc::clone(&services.archive))
         .with_revocations_of_sftpgo(config.admin.revoke_as_sftpgo)
@@ -126,6 +127,7 @@ async fn api_server(
     services.core.set_directories(crate::directory::open(config, &service, &services.user_stores)?);
     let console = flotilla_console::Config {
         login_lifetime: Duration::from_secs(config.admin.console_hours * 3_600),
+        sign_on: config.console_sign_on().map(crate::sign_on::open).transpose()?.map(Arc::new),
         portal_url: config.served_portal().map(|portal| portal.public_url.clone()).filter(|url| !url.is_empty()),
         ftps: ftp::for_partners(config),
         sftp_address: flotilla_console::PublicAddress::parse(&config.sftp.public_address),

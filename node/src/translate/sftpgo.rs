@@ -4,6 +4,7 @@ mod database;
 mod env_file;
 mod listeners;
 mod rest;
+mod sign_on;
 mod users;
 mod variables;
 
@@ -24,6 +25,7 @@ pub fn translate(mut settings: Settings, source: &Path, url_file: &Path, accepte
 
     actions(&mut settings, &mut out);
     listeners::translate(&mut settings, &mut out)?;
+    sign_on::translate(&mut settings, &url_file.with_file_name("sign-on.secret"), &mut out)?;
     transfers(&mut settings, &mut out)?;
     ssh(&mut settings, &mut out)?;
     users::translate(&mut settings, url_file, &mut out)?;

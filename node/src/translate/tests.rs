@@ -91,6 +91,50 @@ fn restrictions_of_sftpgo_that_a_node_has_are_carried_over() {
     assert!(out.notes["common.actions.execute_on"].ends_with("copy") && out.restrictions.is_empty());
 }
 
+fn with_oidc(changes: Value, binding: Value) -> Translation {
+    let mut oidc = json!({"config_url": "https://id.example.com", "client_id": "sftpgo", "client_secret": "hush",
+        "redirect_base_url": "https://files.example.com", "username_field": "email"});
+    oidc.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+
+    let mut binding = binding;
+    binding["oidc"] = oidc;
+    sftpgo(json!({"httpd": {"bindings": [binding]}}))
+}
+
+#[test]
+fn sign_on_is_translated_without_admins_and_keeps_its_secret_out_of_the_file() {
+    let out =
+        with_oidc(json!({"role_field": "role", "scopes": ["openid", "groups"]}), json!({"enable_web_client": false}));
+
+    let sign_on = json!({"issuer": "https://id.example.com", "client_id": "sftpgo", "name_claim": "email",
+        "client_secret_file": "/sign-on.secret", "scopes": ["openid", "groups"]});
+    assert_eq!(settings(&out)["admin"]["sign_on"], sign_on);
+    assert_eq!(settings(&out)["admin"]["public_url"], "https://files.example.com");
+    assert_eq!(out.private_files, [("/sign-on.secret".into(), "hush".into())]);
+    assert!(out.notes.contains_key("httpd.bindings.0.oidc.role_field") && out.restrictions.is_empty());
+}
+
+#[test]
+fn the_sign_on_of_users_names_their_bindings() {
+    let out = with_oidc(json!({"client_secret_file": "/own", "insecure_skip_signature_check": true}), json!({}));
+
+    assert_eq!(settings(&out)["portal"]["sign_on"]["client_secret_file"], "/own");
+    assert!(settings(&out)["admin"]["sign_on"].is_null() && out.private_files.is_empty());
+    assert!(out.notes["httpd.bindings.0.oidc.username_field"].contains("sign-on bind"));
+    assert!(out.notes.contains_key("httpd.bindings.0.oidc.insecure_skip_signature_check"));
+}
+
+#[test]
+fn a_sign_on_that_cannot_be_served_stops_it() {
+    for changes in [json!({"redirect_base_url": "http://files.example.com"}), json!({"username_field": ""})] {
+        let out = with_oidc(changes, json!({}));
+        assert!(out.restrictions.contains_key("httpd.bindings.0.oidc.config_url") && out.private_files.is_empty());
+    }
+    for key in ["disabled_login_methods", "enabled_login_methods"] {
+        assert!(with_oidc(json!({}), json!({key: 4})).restrictions.contains_key(&format!("httpd.bindings.0.{key}")));
+    }
+}
+
 #[test]
 fn each_other_restriction_stops_it_until_that_one_is_accepted() {
     let out = sftpgo(json!({

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 29] = [
+const ORDER: [&str; 30] = [
     "base2histogram",
     "flotilla-macros",
     "flotilla-russh",
@@ -29,6 +29,7 @@ const ORDER: [&str; 29] = [
     "flotilla-ssh",
     "flotilla-ftp",
     "flotilla-html",
+    "flotilla-sign-on",
     "flotilla-portal",
     "flotilla-sftpgo",
     "flotilla-api",

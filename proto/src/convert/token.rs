@@ -18,5 +18,7 @@ pub fn token(token: &model::Token) -> v1::Token {
         permissions: token.permissions.clone(),
         expires_at: token.expires_at,
         revision: token.revision,
+        person: token.person.as_ref().map(|person| person.name.clone()).unwrap_or_default(),
+        subject: token.person.as_ref().map(|person| person.identity.subject.clone()).unwrap_or_default(),
     }
 }

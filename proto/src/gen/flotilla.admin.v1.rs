@@ -7000,6 +7000,62 @@ pub struct SetUserSetupResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
 }
+/// Lets one person of the identity provider log in to the portal as a user.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Binding")]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Binding {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The person's value of name_claim. It counts until the first login.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The issuer and the subject of the first login. They are empty before it.
+    #[prost(string, tag = "3")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub subject: ::prost::alloc::string::String,
+    /// Why the person cannot sign on now. The user's status, addresses and hours are not checked.
+    #[prost(string, tag = "5")]
+    pub obstacle: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBindingsRequest {
+    /// At most 1000. The default is 100.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The next_page_token of the previous response. Empty for the first page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBindingsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub bindings: ::prost::alloc::vec::Vec<Binding>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetBindingRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The next person who signs on with this name gets the account, even if it had the name before. ASCII case does not
+    /// matter. It must be empty with `remove`.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub remove: bool,
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetBindingResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetAdminTotpRequest {
     #[prost(string, tag = "1")]
@@ -7246,6 +7302,58 @@ pub mod credentials_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the names by which people sign on as users. Permission edit_users, without a role.
+        pub async fn list_bindings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListBindingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBindingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/ListBindings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Credentials", "ListBindings"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets or removes a user's binding. A change of one ends the user's logins to the portal. Permission as above.
+        pub async fn set_binding(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetBindingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetBindingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/SetBinding",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Credentials", "SetBinding"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Sets or removes an admin's secret, and revokes the admin's login tokens. Tokens.Login then needs a code in the
         /// metadata `x-sftpgo-otp`. Permission \*.
         pub async fn set_admin_totp(
@@ -7440,6 +7548,22 @@ pub mod credentials_server {
             request: tonic::Request<super::SetUserSetupRequest>,
         ) -> std::result::Result<
             tonic::Response<super::SetUserSetupResponse>,
+            tonic::Status,
+        >;
+        /// Lists the names by which people sign on as users. Permission edit_users, without a role.
+        async fn list_bindings(
+            &self,
+            request: tonic::Request<super::ListBindingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBindingsResponse>,
+            tonic::Status,
+        >;
+        /// Sets or removes a user's binding. A change of one ends the user's logins to the portal. Permission as above.
+        async fn set_binding(
+            &self,
+            request: tonic::Request<super::SetBindingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetBindingResponse>,
             tonic::Status,
         >;
         /// Sets or removes an admin's secret, and revokes the admin's login tokens. Tokens.Login then needs a code in the
@@ -7643,6 +7767,96 @@ pub mod credentials_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetUserSetupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/ListBindings" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBindingsSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::ListBindingsRequest>
+                    for ListBindingsSvc<T> {
+                        type Response = super::ListBindingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListBindingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::list_bindings(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBindingsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/SetBinding" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetBindingSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::SetBindingRequest>
+                    for SetBindingSvc<T> {
+                        type Response = super::SetBindingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetBindingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::set_binding(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetBindingSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -19632,6 +19846,12 @@ pub struct Token {
     /// Milliseconds since 1970-01-01 UTC.
     #[prost(uint64, tag = "7")]
     pub created_at: u64,
+    /// The person who has signed on, or who has made this token or key. It is empty without sign-on.
+    #[prost(string, tag = "8")]
+    pub person: ::prost::alloc::string::String,
+    /// That person's lasting id at the identity provider.
+    #[prost(string, tag = "9")]
+    pub subject: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateTokenRequest {

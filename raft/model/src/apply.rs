@@ -49,6 +49,7 @@ mod reused_names;
 mod root;
 mod rules;
 mod scope;
+mod sign_on;
 mod ssh_clients;
 mod status;
 mod storage_break;
@@ -126,7 +127,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::CloseSession(command) => close_session::apply(scope, id, command),
         Command::KillSession(command) => kill_session::apply(scope, command),
         Command::PutSecret(command) => put_secret::apply(scope, command),
-        Command::PutToken(command) => put_token::apply(scope, command),
+        Command::PutToken(command) => put_token::apply(scope, command, None),
         Command::DeleteToken(command) => delete_token::apply(scope, command),
         Command::AdoptStorage(command) => adopt_storage::apply(scope, command),
         Command::MarkerWritten(command) => marker_written::apply(scope, command),
@@ -139,8 +140,8 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::DeleteFolder(command) => named::delete::<FolderSpec>(scope, command),
         Command::PutRole(command) => named::put(scope, command),
         Command::DeleteRole(command) => named::delete::<RoleSpec>(scope, command),
-        Command::IssueToken(command) => issue_token::apply(scope, command),
-        Command::PutApiKey(command) => put_api_key::apply(scope, command),
+        Command::IssueToken(command) => issue_token::apply(scope, command, None),
+        Command::PutApiKey(command) => put_api_key::apply(scope, command, None),
         Command::MakeJoinToken(command) => make_join_token::apply(scope, command),
         Command::AdmitNode(command) => admit_node::apply(scope, command),
         Command::AdmitWithSecret(node) => admit_node::with_secret(scope, node),
@@ -169,6 +170,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::DeleteAutomation(command) => named::delete::<crate::AutomationSpec>(scope, command),
         Command::Automation(command) => automations::apply(scope, id, command),
         Command::Portal(command) => portal::apply(scope, command),
+        Command::SignOn(command) => sign_on::apply(scope, command),
         Command::TakeOverUser(username) => import::take_over(scope, username),
         Command::SettleLeftovers(command) => directory::settle_leftovers(scope, command),
         Command::UpdateMembers(group) => update_members::apply(scope, group),

@@ -18,6 +18,7 @@ mod portal;
 mod rules;
 mod session;
 mod settings;
+mod sign_on;
 mod upload;
 mod user;
 
@@ -39,6 +40,7 @@ pub use rules::*;
 use serde::{Deserialize, Serialize};
 pub use session::*;
 pub use settings::*;
+pub use sign_on::*;
 pub use upload::*;
 pub use user::*;
 
@@ -149,4 +151,5 @@ pub enum Command {
     RemoveMember(RemoveMember),
     /// Admits a node that has proven the join secret and its own key to the proposer.
     AdmitWithSecret(NewNode),
+    SignOn(Box<SignOnCommand>),
 }

@@ -98,6 +98,8 @@ pub enum Detail {
     DeliveredFrom(crate::Root, Vec<u8>),
     /// The same for a target. A move within the user's view has none, because it has a `rename` event.
     DeliveredTo(crate::Root, Vec<u8>),
+    /// The `sub` of a person who signs on as an admin. Names can change, and two people can have had one.
+    Subject(String),
 }
 
 impl Detail {

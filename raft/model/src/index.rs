@@ -80,6 +80,9 @@ pub struct Indices {
     pub source_users: OrdMap<Name, u32>,
     /// The name that each entry of a directory owns, by directory and id.
     pub names_by_entry: OrdMap<(String, String), Username>,
+    /// The user of each bound name, which is in lower case here.
+    pub users_by_bound_name: OrdMap<String, Username>,
+    pub users_by_identity: OrdMap<crate::Identity, Username>,
     /// The names of the automations that may concern a set of users.
     pub automations: OrdMap<crate::Selector, OrdSet<Name>>,
     /// The automations that tell a user of the files that others store for it.

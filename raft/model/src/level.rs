@@ -169,3 +169,5 @@ pub const PATTERN_BYTES: u32 = 16;
 pub const REMOVES_LEARNERS: u32 = 16;
 /// A node can join with the operator's join secret, in place of a token.
 pub const JOIN_SECRETS: u32 = 16;
+/// People log in through an identity provider. Tokens record their person, and users have bindings.
+pub const SIGN_ON_LOGINS: u32 = 16;

@@ -156,6 +156,7 @@ impl State {
             closures: self.closures.clone(),
             totps: self.totps.clone(),
             setups: self.setups.clone(),
+            bindings: self.bindings.clone(),
             ssh_authorities: self.ssh_authorities.clone(),
             transfer_usages: self.transfer_usages.clone(),
             record_origins: self.record_origins.clone(),

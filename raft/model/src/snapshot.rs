@@ -104,6 +104,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::StorageBreak>(),
     section::<crate::DroppedFiles>(),
     section::<crate::OwningSource>(),
+    section::<crate::Binding>(),
 ];
 
 /// An error in reading a snapshot.

@@ -77,6 +77,7 @@ pub struct State {
     pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
     pub(crate) script_tokens: Table<crate::record::portal::ScriptTokens>,
     pub(crate) setups: Table<crate::Setup>,
+    pub(crate) bindings: Table<crate::Binding>,
     pub(crate) links: Table<crate::Link>,
     pub(crate) dropped_files: Table<crate::DroppedFiles>,
     pub(crate) reserved_names: Table<crate::record::tenancy::ReservedName>,

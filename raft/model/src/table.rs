@@ -232,6 +232,7 @@ row!(crate::DirectoryShare, 73, directory_shares, Username, |row| row.username.c
 row!(crate::SourceDirectory, 74, source_directories, Name, |row| row.source.clone());
 row!(crate::DeletedRows, 77, deleted_rows, Name, |row| row.source.clone());
 row!(crate::OwningSource, 80, owning_sources, Name, |row| row.source.clone());
+row!(crate::Binding, 81, bindings, Username, |row| row.username.clone(), indexed by crate::Binding::index, 2);
 row!(crate::ImportedGroup, 57, imported_groups, Name, |row| row.name.clone());
 row!(crate::Suspension, 58, suspensions, Username, |row| row.username.clone());
 row!(crate::FollowedSource, 59, followed_sources, Name, |row| row.source.clone());

@@ -60,7 +60,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
 }
 
 fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
-    let methods = [("", "Key or password"), ("publickey", "Key"), ("password", "Password")];
+    let methods = [("", "Any credential"), ("publickey", "Key"), ("password", "Password"), ("sign-on", "Sign-on")];
     let operations = [("", "log in")].into_iter().chain(operations().map(|one| (one.name(), one.name())));
     html! { form.pad.form method="get" action=(ui::url(cx.path, &[])) {
         (ui::hidden([("name", cx.query("name"))]))

@@ -41,11 +41,14 @@ fn page(cx: &Context, error: Option<&ApiError>) -> Reply {
     let name = cx.caller.admin().map_or("", |name| name.as_str());
     let subtitle = html! {
         "Logged in as " b { (ui::text(name)) }
+        @if let Some(person) = cx.caller.person() { " through the sign-on of " b { (ui::text(&person.name)) } }
         @if let Some(source) = cx.visit.source { " from " (ui::code(source.ip().to_canonical())) }
     };
+    // The identity provider keeps the password and the second factor of a person who signs on.
+    let has_password = cx.caller.person().is_none();
     let content = html! {
-        (ui::heading("Your profile", subtitle, super::totp::link("/account/totp", "")))
-        div.split { (permissions_card(cx)) div { (password_card(cx, name, error)) } }
+        (ui::heading("Your profile", subtitle, html! { @if has_password { (super::totp::link("/account/totp", "")) } }))
+        div.split { (permissions_card(cx)) @if has_password { div { (password_card(cx, name, error)) } } }
     };
     Page::new("Your profile", content).with_error(error).into()
 }

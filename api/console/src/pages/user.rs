@@ -2,6 +2,7 @@
 
 mod actions;
 mod activity;
+mod binding;
 mod links;
 mod partner;
 mod password;
@@ -35,6 +36,8 @@ pub fn routes() -> Vec<Route> {
         Route::post("/user/password", Verb::ResetPassword, password::reset),
         Route::get("/user/setup", Verb::SetUserSetup, setup::show),
         Route::post("/user/setup", Verb::SetUserSetup, setup::change),
+        Route::get("/user/binding", Verb::SetBinding, binding::show),
+        Route::post("/user/binding", Verb::SetBinding, binding::change),
         Route::post("/user/enable", Verb::UpdateUser, actions::enable),
         Route::post("/user/disable", Verb::UpdateUser, actions::disable),
         Route::post("/user/delete", Verb::DeleteUser, actions::delete),
@@ -75,6 +78,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
                 (partner)
                 (cx.live("rights", settings::rights(&cx, &state, user, &values)))
                 (cx.live("credentials", settings::login(&cx, user, &values, &last_used)))
+                (binding::card(&cx, &state, user))
             }
         }
     };

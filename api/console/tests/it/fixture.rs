@@ -51,6 +51,7 @@ impl Site {
             service.clone(),
             Config {
                 login_lifetime: Duration::from_secs(7_200),
+                sign_on: None,
                 ftps,
                 sftp_address: flotilla_console::PublicAddress::parse("files.example.com:22"),
                 portal_url: None,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use base64::Engine;
 use flotilla_auth::name;
 use flotilla_auth::text::is_hidden;
-use flotilla_model::command::{DeleteToken, PutApiKey, WriteCondition};
-use flotilla_model::{AdminSpec, Command, LogIndex, Name, RecordKind, RequestId, State, Token, TokenKind};
+use flotilla_model::command::{DeleteToken, PutApiKey, SignOnCommand, WriteCondition};
+use flotilla_model::{AdminSpec, Command, LogIndex, Name, Person, RecordKind, RequestId, State, Token, TokenKind};
 
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
@@ -35,6 +35,8 @@ pub struct ApiKeyView {
     pub created_at: u64,
     pub updated_at: u64,
     pub revision: LogIndex,
+    /// The person who has made the key after a sign-on.
+    pub person: Option<Person>,
 }
 
 const KIND: RecordKind = RecordKind::ApiKey;
@@ -60,6 +62,7 @@ pub(crate) fn view(token: &Token) -> Option<ApiKeyView> {
         created_at: token.created_at,
         updated_at: token.updated_at,
         revision: token.revision,
+        person: token.person.clone(),
     })
 }
 
@@ -112,7 +115,7 @@ impl Service {
         // Check the expiry only after looking for an earlier reply. A retry may arrive after the key has expired.
         let put = |_: &State| {
             checks::future_expiry(input.expires_at)?;
-            command(id, WriteCondition::Absent, hash, input)
+            command(caller, id, WriteCondition::Absent, hash, input)
         };
         self.change_on(caller, request, put).await
     }
@@ -135,7 +138,7 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::Record(RecordAction::Update, KIND))?;
         label(&input.label)?;
-        let command = command(id, WriteCondition::of(expected), None, input)?;
+        let command = command(caller, id, WriteCondition::of(expected), None, input)?;
         self.change(caller, request, command).await
     }
 
@@ -157,7 +160,7 @@ impl Service {
             if input.label != before {
                 label(&input.label)?;
             }
-            command(id.clone(), WriteCondition::Revision(expected.unwrap_or(there.revision)), None, input)
+            command(caller, id.clone(), WriteCondition::Revision(expected.unwrap_or(there.revision)), None, input)
         };
         self.change_on(caller, request, put).await
     }
@@ -190,12 +193,13 @@ fn find_key(state: &State, id: &Name) -> Result<ApiKeyView, ApiError> {
 }
 
 fn command(
+    caller: &Caller,
     id: Name,
     expected: WriteCondition,
     hash: Option<[u8; 32]>,
     input: ApiKeyInput,
 ) -> Result<Command, ApiError> {
-    Ok(Command::PutApiKey(PutApiKey {
+    let key = PutApiKey {
         id,
         expected,
         hash,
@@ -203,5 +207,10 @@ fn command(
         description: input.description,
         admin: checks::optional_name("admin", &input.admin)?,
         expires_at: input.expires_at,
-    }))
+    };
+
+    Ok(match caller.maker() {
+        Some(maker) => Command::SignOn(Box::new(SignOnCommand::PutApiKey { key, maker })),
+        None => Command::PutApiKey(key),
+    })
 }

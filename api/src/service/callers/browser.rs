@@ -134,7 +134,7 @@ impl Service {
                 let caller = caller?;
                 self.check_code(&caller, code).await?;
                 requests::record_caller(&caller.name);
-                self.log_in_for(&caller, None, &hash(&token), lifetime).await?;
+                self.log_in_for(&caller, None, &hash(&token), lifetime, None).await?;
             }
         }
         Ok(token)
@@ -189,7 +189,7 @@ impl Service {
     }
 }
 
-fn hash(token: &str) -> [u8; 32] {
+pub(super) fn hash(token: &str) -> [u8; 32] {
     Sha256::digest(token).into()
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
-use flotilla_model::command::{DeleteToken, IssueToken, PutToken};
-use flotilla_model::{Command, LogIndex, RequestId, State, Token, TokenKind};
+use flotilla_model::command::{DeleteToken, IssueToken, PutToken, SignOnCommand};
+use flotilla_model::{Command, LogIndex, Person, RequestId, State, Token, TokenKind};
 
 use crate::access::Verb;
 use crate::clock::wall_ms;
@@ -29,7 +29,7 @@ impl Service {
         id: Option<RequestId>,
         hash: &[u8],
     ) -> Result<(AppliedChange, u64), ApiError> {
-        self.log_in_for(caller, id, hash, LOGIN_LIFETIME).await
+        self.log_in_for(caller, id, hash, LOGIN_LIFETIME, None).await
     }
 
     pub(super) async fn log_in_for(
@@ -38,14 +38,19 @@ impl Service {
         id: Option<RequestId>,
         hash: &[u8],
         lifetime: Duration,
+        person: Option<Person>,
     ) -> Result<(AppliedChange, u64), ApiError> {
         let hash = checks::hash(hash)?;
         let (Some(admin), Some(revision)) = (caller.admin.clone(), caller.verified) else {
             return Err(ApiError::new(Code::Internal, "no password was verified"));
         };
         let expires_at = wall_ms() + lifetime.as_millis() as u64;
-        let command = IssueToken { admin: admin.clone(), revision, hash, expires_at };
-        let changed = match self.change(caller, id, Command::IssueToken(command)).await {
+        let token = IssueToken { admin: admin.clone(), revision, hash, expires_at };
+        let command = match person {
+            Some(person) => Command::SignOn(Box::new(SignOnCommand::LogIn { token, person })),
+            None => Command::IssueToken(token),
+        };
+        let changed = match self.change(caller, id, command).await {
             Err(error) if matches!(error.code, Code::RevisionMismatch | Code::NotFound) => {
                 let message = format!("admin {admin} was changed meanwhile: log in again");
                 return Err(ApiError { code: Code::Conflict, message, ..error });
@@ -93,7 +98,11 @@ impl Service {
         checks::admin_permissions(&permissions)?;
         let put = |_: &State| {
             checks::future_expiry(expires_at)?;
-            Ok(Command::PutToken(PutToken { name, hash, permissions, expires_at, replace: false }))
+            let token = PutToken { name, hash, permissions, expires_at, replace: false };
+            Ok(match caller.maker() {
+                Some(maker) => Command::SignOn(Box::new(SignOnCommand::PutToken { token, maker })),
+                None => Command::PutToken(token),
+            })
         };
         self.change_on(caller, id, put).await
     }

@@ -99,7 +99,8 @@ impl Service {
     ) -> Result<CreatedUser, ApiError> {
         self.check_name_is_free_in_directories(caller, &username).await?;
         let created = self.store_new_user(caller, id, username, spec).await?;
-        if super::dry_run::lacks_credential(&created.user) {
+        let may_get_binding = self.has_portal_sign_on && created.user.rules.portal_rights().next().is_some();
+        if super::dry_run::lacks_credential(&created.user) && !may_get_binding {
             let name = &created.user.username;
             request_context::warn(format!("user {name} has neither a password nor a key, so only sshd can admit it"));
         }

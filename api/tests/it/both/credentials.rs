@@ -1,4 +1,4 @@
-//! Builds the gRPC calls for one-time codes and SSH authorities, and holds the values that REST sends too.
+//! Builds the gRPC calls for one-time codes, bindings and SSH authorities, and holds the values that REST sends too.
 
 use flotilla_api::access::Verb;
 use flotilla_auth::totp;
@@ -29,6 +29,14 @@ pub async fn say(server: &Server, verb: Verb, name: &str, once: &str) -> Result<
             let username = super::moving(&name).into();
             let request = v1::SetUserSetupRequest { username, password: true, request_id, ..Default::default() };
             client.set_user_setup(with(request, &bearer)).await?.into_inner().result
+        }
+        Verb::SetBinding => {
+            let request = v1::SetBindingRequest { username: name.clone(), name, request_id, remove: false };
+            client.set_binding(with(request, &bearer)).await?.into_inner().result
+        }
+        Verb::ListBindings => {
+            let list = client.list_bindings(with(v1::ListBindingsRequest::default(), &bearer)).await?.into_inner();
+            return Ok(list.bindings.iter().map(|row| json!({"username": row.username, "name": row.name})).collect());
         }
         Verb::SetAdminTotp => {
             let request = v1::SetAdminTotpRequest { username: name, secret, request_id, remove: false };

@@ -205,7 +205,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             server.actions().dismiss_actions(request).await.map(|answer| done(answer.into_inner().result))
         }
         SetUserSetup | SetUserTotp | SetAdminTotp | SetOwnTotp | ListAuthorities | AddAuthority | RemoveAuthority
-        | RevokeCertificates => super::credentials::say(server, verb, name, once).await,
+        | RevokeCertificates | ListBindings | SetBinding => super::credentials::say(server, verb, name, once).await,
         CheckDirectories => super::accounts::check(server, name).await,
         ResetDirectoryUser => super::accounts::reset(server, name, once).await,
         ListUploads => {

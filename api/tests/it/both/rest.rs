@@ -60,6 +60,8 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         ResendActions => call(Method::POST, "/actions/resend", name, json!({"all": name == super::THERE})),
         DismissActions => call(Method::POST, "/actions/dismiss", name, json!({"all": name == super::THERE})),
         SetUserSetup => call(Method::PUT, "/users/{username}/setup", super::moving(name), json!({"password": true})),
+        ListBindings => call(get, "/bindings", name, none),
+        SetBinding => call(Method::PUT, "/users/{username}/binding", name, json!({"name": name})),
         SetUserTotp => call(Method::PUT, "/users/{username}/totp", name, json!({"secret": TOTP})),
         SetAdminTotp => call(Method::PUT, "/admins/{username}/totp", name, json!({"secret": TOTP})),
         SetOwnTotp => {

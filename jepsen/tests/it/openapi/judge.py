@@ -128,6 +128,10 @@ expect(201, "POST", "/users", body=partner | {"password": "a long password"})
 setup = "/users/partner/setup", "/users/{username}/setup"
 expect(200, "PUT", *setup, body={"password": True, "codes": True, "hours": 72})
 expect(200, "DELETE", *setup)
+binding = "/users/partner/binding", "/users/{username}/binding"
+expect(200, "PUT", *binding, body={"name": "ann@example.com"})
+assert len(expect(200, "GET", "/bindings")) == 1
+expect(200, "DELETE", *binding)
 expect(200, "DELETE", "/users/partner", "/users/{username}")
 assert expect(200, "GET", "/directories") == []
 expect(400, "DELETE", "/directories/edits/one", "/directories/edits/{username}")

@@ -17,7 +17,7 @@ pub struct CheckArgs {
     address: Option<String>,
     #[arg(long, help = flotilla_api::human::protocols::help("Protocol", "HTTP is the portal. Default: SSH"))]
     protocol: Option<String>,
-    /// Login method: password or publickey. By default either will do.
+    /// Login method: password, publickey, or sign-on for the portal. By default any will do.
     #[arg(long)]
     method: Option<String>,
     /// Operation to check, such as upload or delete_files. Default: list, if a folder is given.

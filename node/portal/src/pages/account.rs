@@ -22,7 +22,9 @@ type Proof = (Secret, Option<Secret>);
 
 fn may_change(call: &Call, user: &User, right: PortalRight) -> bool {
     let has_own_credentials = user.rules.checked_by.is_empty() && call.core().state().owner_of(user).is_none();
-    user.rules.portal_allows(right) && (right == PortalRight::Codes || has_own_credentials)
+    // Each change needs the present password, which a user who only signs on does not have.
+    let has_password = user.password_hash.is_some() || !user.rules.checked_by.is_empty();
+    has_password && user.rules.portal_allows(right) && (right == PortalRight::Codes || has_own_credentials)
 }
 
 fn is_enrolled(call: &Call, user: &User) -> bool {

@@ -26,7 +26,13 @@ pub(crate) async fn start(call: &Call) -> Outcome {
 }
 
 pub(crate) fn show(call: &Call) -> Response {
-    page(call, &Fields::from_iter([("next", call.query.get("next"))]), None)
+    let next = next_page(call.query.get("next"));
+    let page = page(call, &Fields::from_iter([("next", next)]), None);
+
+    match &call.portal.config.sign_on {
+        Some(sign_on) => sign_on.pass_through(&call.cookies, next, page),
+        None => page,
+    }
 }
 
 pub(crate) async fn log_in(call: &Call) -> Outcome {
@@ -37,7 +43,7 @@ pub(crate) async fn log_in(call: &Call) -> Outcome {
         {
             Ok((token, _)) => {
                 let cookie = call.cookies.set_token(&token, call.portal.config.login_time.as_secs());
-                (cookie, Redirect::to(next_page(&form))).into_response()
+                (cookie, call.cookies.forget_sign_on(), Redirect::to(next_page(form.get("next")))).into_response()
             }
             Err(failure) => page(call, &form, Some(&failure)),
         },
@@ -55,28 +61,30 @@ pub(crate) async fn log_out(call: &Call) -> Outcome {
         // The login has ended. This browser forgets it.
         Err(_) => {}
     }
-    Ok((call.cookies.set_token("", 0), Redirect::to("/login")).into_response())
+    Ok((call.cookies.set_token("", 0), call.cookies.forget_sign_on(), Redirect::to("/login")).into_response())
 }
 
-/// Returns the page that the form asks for next, if it is a page or a file of the portal.
-fn next_page(form: &Fields) -> &str {
-    let next = form.get("next");
+/// Returns the page that a browser asks for next, if it is a page or a file of the portal.
+pub(super) fn next_page(next: &str) -> &str {
     let pages = ["/browse/", "/files/", "/receipts", "/links", "/share/", "/account"];
     let is_page = pages.iter().any(|page| next.starts_with(page));
     if is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) { next } else { "/" }
 }
 
-fn page(call: &Call, values: &Fields, failure: Option<&Failure>) -> Response {
+pub(super) fn page(call: &Call, values: &Fields, failure: Option<&Failure>) -> Response {
+    let next = next_page(values.get("next"));
+    let sign_on = call.portal.config.sign_on.as_ref();
     let content = html! {
         form.card.narrow.form method="post" action="/login" {
             h1 { "Log in" }
             (problem(failure))
+            @if let Some(sign_on) = sign_on { (sign_on.link(next)) }
             (field(values, "username", "Name").autocomplete("username").required().autofocus().text())
             (secret_field("password", "Password").autocomplete("current-password").required().password())
             (secret_field("code", "One-time code").hint("Only if you have set one up.").autocomplete("one-time-code")
                 .text())
-            (ui::hidden([("next", next_page(values))]))
-            button.button.main { "Log in" }
+            (ui::hidden([("next", next)]))
+            button.button.main[sign_on.is_none()] { "Log in" }
         }
     };
     with_status(failure, bare(call, "Log in", "", content))

@@ -60,7 +60,7 @@ impl Core {
         self.directory_of(user).map(|one| one.directory.recheck_policy()).unwrap_or_default()
     }
 
-    fn directory_of(&self, user: &User) -> Option<&MonitoredDirectory> {
+    pub(crate) fn directory_of(&self, user: &User) -> Option<&MonitoredDirectory> {
         self.directories().iter().find(|one| one.directory.checks(user))
     }
 

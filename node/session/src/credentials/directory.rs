@@ -32,6 +32,10 @@ pub trait Directory: Send + Sync {
     fn replaces_passwords(&self) -> bool {
         false
     }
+    /// Returns whether the directory answers only to a credential, so that a sign-on would skip it.
+    fn needs_credential(&self) -> bool {
+        !matches!(self.kind(), "ldap" | "pre-login")
+    }
     /// Returns whether a login under a name without a record can create a user.
     fn creates_users(&self) -> bool {
         true

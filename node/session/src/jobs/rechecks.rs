@@ -47,7 +47,10 @@ async fn recheck(core: &Core, monitored: &MonitoredDirectory, entry: Arc<Entry>,
     let Some(user) = state.user(&entry.username).filter(|user| monitored.directory.checks(user)).cloned() else {
         return;
     };
-    let by_password = row.method.split(['+', ':']).any(|step| matches!(step, "password" | "keyboard-interactive"));
+    let by_password = row
+        .method
+        .split(['+', ':'])
+        .any(|step| matches!(step, "password" | "keyboard-interactive" | flotilla_model::SIGN_ON));
     drop(state);
 
     // A failure ends no session, so that an outage of the directory breaks no transfer.

@@ -5,6 +5,7 @@ mod guests;
 mod link_refusals;
 mod receipts;
 mod setup;
+mod sign_on;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,7 +18,9 @@ use flotilla_auth::{Secret, name};
 use flotilla_cluster::new_request_id;
 use flotilla_model::command::PortalStep;
 use flotilla_model::level::GUIDED_PORTAL;
-use flotilla_model::{CommandId, CommandOutput, Refusal, SecretDigest, State, Ticket, User, WallTime};
+use flotilla_model::{
+    CommandId, CommandOutput, LogIndex, Refusal, SIGN_ON, SecretDigest, State, Ticket, User, WallTime,
+};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
@@ -80,6 +83,22 @@ pub enum TicketKind {
 pub struct Holder {
     pub user: Arc<User>,
     pub ticket: Ticket,
+    pub has_signed_on: bool,
+}
+
+impl Holder {
+    /// Returns the holder's login method. With `SIGN_ON`, each check also refuses what a sign-on would skip.
+    fn method(&self) -> &'static str {
+        if self.has_signed_on { SIGN_ON } else { Credential::Pass.method() }
+    }
+}
+
+/// Makes a token with its ticket. The token is the user's name, `mark` and a secret, and the digest covers all three.
+fn new_ticket(user: &User, mark: &str, enrolment: Option<LogIndex>, lifetime: Duration) -> (String, Ticket) {
+    let token = format!("{}.{mark}{}", URL_SAFE_NO_PAD.encode(user.username.as_str()), random_text(32));
+    let expires = WallTime(wall_time().0.saturating_add(lifetime.as_millis() as u64));
+    let ticket = Ticket { digest: digest_of(token.as_bytes()), enrolment, expires };
+    (token, ticket)
 }
 
 pub fn digest_of(secret: &[u8]) -> SecretDigest {
@@ -127,9 +146,8 @@ impl Core {
         connection.login.is_browser.store(kind == TicketKind::Browser, Ordering::Relaxed);
         let (user, proof) = self.prove(connection, given).await?;
         let lifetime = self.recheck_policy(&user).ticket_lifetime.unwrap_or(lifetime).min(lifetime);
-        let token = format!("{}.{}", URL_SAFE_NO_PAD.encode(user.username.as_str()), random_text(32));
-        let expires = WallTime(wall_time().0.saturating_add(lifetime.as_millis() as u64));
-        let ticket = Ticket { digest: digest_of(token.as_bytes()), enrolment: proof.enrolment, expires };
+        let (token, ticket) = new_ticket(&user, "", proof.enrolment, lifetime);
+        let expires = ticket.expires;
 
         let step = if kind == TicketKind::Script && self.has_guided_portal() {
             PortalStep::IssueToken(ticket)
@@ -163,11 +181,12 @@ impl Core {
     ) -> Result<Holder, PortalRefusal> {
         let known = self.find_ticket(token).await?;
         let max_age = self.recheck_policy(&known.user).passes.unwrap_or_default();
-        self.confirm_pass(connection, &known.user, Some(&known.ticket), max_age).await?;
+        let login = self.pass_login(connection, &known.user, known.method());
+        self.confirm_pass(&login, &known.user, Some(&known.ticket), max_age).await?;
 
         // The directory's answer may have changed the user, or ended the ticket.
         let holder = self.find_ticket(token).await?;
-        let login = Login { opens_session: false, ..self.pass_login(connection, &holder.user) };
+        let login = Login { opens_session: false, ..self.pass_login(connection, &holder.user, holder.method()) };
         login.check(&holder.user).map_err(|why| login.refuse(why))?;
         Ok(holder)
     }
@@ -177,9 +196,11 @@ impl Core {
         let username = token.split_once('.').and_then(|(name, _)| URL_SAFE_NO_PAD.decode(name).ok());
         let username = username.and_then(|name| name::username(str::from_utf8(&name).ok()?).ok());
         let (username, digest) = (username.ok_or(PortalRefusal::Unknown)?, digest_of(token.as_bytes()));
+        let has_signed_on = token.contains(sign_on::MARK);
         let find = |state: &State| {
             let user = state.user(&username)?;
-            Some(Holder { user: Arc::clone(user), ticket: state.ticket(user, &digest, wall_time())?.clone() })
+            let ticket = state.ticket(user, &digest, wall_time())?.clone();
+            Some(Holder { user: Arc::clone(user), ticket, has_signed_on })
         };
         self.find_fresh(find).await
     }
@@ -187,12 +208,14 @@ impl Core {
     pub async fn open_by_ticket(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
-        Holder { user, ticket }: &Holder,
+        holder: &Holder,
     ) -> Result<AdmittedSession, PortalRefusal> {
-        let steps = ["password"].into_iter().chain(ticket.enrolment.map(|_| super::steps::CODE)).collect();
+        let Holder { user, ticket, has_signed_on } = holder;
+        let first_step = if *has_signed_on { SIGN_ON } else { "password" };
+        let steps = [first_step].into_iter().chain(ticket.enrolment.map(|_| super::steps::CODE)).collect();
         let mut proof = Proof::new(user);
         (proof.steps, proof.key, proof.enrolment) = (steps, Some(ticket.suffix()), ticket.enrolment);
-        self.open_by_pass(connection, user, Some(ticket), &proof).await
+        self.open_by_pass(&self.pass_login(connection, user, holder.method()), user, Some(ticket), &proof).await
     }
 
     /// Ends a login, with its sessions on all nodes.
@@ -245,13 +268,18 @@ impl Core {
         find(&cluster.state()).ok_or(PortalRefusal::Unknown)
     }
 
-    fn pass_login<'a>(self: &'a Arc<Self>, connection: &'a Arc<Connection>, user: &'a User) -> Login<'a> {
+    fn pass_login<'a>(
+        self: &'a Arc<Self>,
+        connection: &'a Arc<Connection>,
+        user: &'a User,
+        method: &'static str,
+    ) -> Login<'a> {
         Login {
             core: self,
             connection,
             username: user.username.as_str(),
             credential: &Credential::Pass,
-            method: if connection.link.get().is_some() { guests::METHOD } else { Credential::Pass.method() },
+            method,
             before: None,
             code: None,
             deadline: Instant::now() + LOGIN_TIME,
@@ -262,20 +290,20 @@ impl Core {
     /// Rechecks the user of a ticket or a link. A refusal ends a ticket for good, and only pauses a link.
     async fn confirm_pass(
         self: &Arc<Self>,
-        connection: &Arc<Connection>,
+        login: &Login<'_>,
         user: &Arc<User>,
         ticket: Option<&Ticket>,
         max_age: Duration,
     ) -> Result<(), PortalRefusal> {
-        let login = self.pass_login(connection, user);
+        let connection = login.connection;
         match self.recheck(user, Some(Client::of(connection, true)), max_age).await {
             Ok(()) => Ok(()),
             Err(Unconfirmed::Unavailable(why)) => {
-                record(&login, &Decision::Unavailable(why.clone()));
+                record(login, &Decision::Unavailable(why.clone()));
                 Err(PortalRefusal::Unavailable(why))
             }
             Err(Unconfirmed::Refused(why)) => {
-                record(&login, &Decision::Rejected(RefusalCause::Disabled.because(why)));
+                record(login, &Decision::Rejected(RefusalCause::Disabled.because(why)));
                 if let Some(ticket) = ticket {
                     self.submit_for(connection, user, PortalStep::EndTicket(ticket.digest)).await?;
                 }
@@ -287,14 +315,15 @@ impl Core {
     /// Opens the session of a ticket or a link. Apply refuses it if that has ended.
     async fn open_by_pass(
         self: &Arc<Self>,
-        connection: &Arc<Connection>,
+        login: &Login<'_>,
         known: &Arc<User>,
         ticket: Option<&Ticket>,
         proof: &Proof,
     ) -> Result<AdmittedSession, PortalRefusal> {
-        self.confirm_pass(connection, known, ticket, Duration::ZERO).await?;
+        self.confirm_pass(login, known, ticket, Duration::ZERO).await?;
 
-        let login = self.pass_login(connection, known);
+        // A slow directory must not use up the time for the wait for a slot.
+        let login = Login { deadline: Instant::now() + LOGIN_TIME, ..*login };
         for _ in 0..MAX_ROUNDS {
             let current = self.state().user(&known.username).cloned();
             let user = current.filter(|user| user.incarnation == known.incarnation).ok_or(PortalRefusal::Unknown)?;

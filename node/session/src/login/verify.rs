@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_auth::{PublicKey, Secret, Verdict, name};
-use flotilla_model::{CertificateId, LogIndex, PortalRight, User};
+use flotilla_model::{CertificateId, LogIndex, PortalRight, SIGN_ON, User};
 use tokio::time::Instant;
 
 use crate::connection::login_progress::Proof;
@@ -71,7 +71,15 @@ impl Login<'_> {
             Some(_) => filters::check_portal_right(user, PortalRight::Links),
             None => filters::check_portal_right(user, PortalRight::Files),
         });
-        checked.map_err(|forbidden| forbidden.reason(&self.core.services.cluster.state(), user))
+        let state = self.core.services.cluster.state();
+        checked.map_err(|forbidden| forbidden.reason(&state, user))?;
+
+        if self.method == SIGN_ON
+            && let Some(why) = self.core.sign_on_obstacle(&state, user)
+        {
+            return Err(RefusalCause::Method.because(why));
+        }
+        Ok(())
     }
 
     /// Returns the fingerprint of the key that the client has offered or signed with.

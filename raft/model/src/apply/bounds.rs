@@ -25,6 +25,7 @@ impl Command {
             Command::Ban(command) => super::bans::bounds(command),
             Command::Login(command) => super::login::bounds(command),
             Command::PutToken(command) => put_token::bounds(command),
+            Command::SignOn(command) => super::sign_on::bounds(command),
             _ => Ok(()),
         }
     }

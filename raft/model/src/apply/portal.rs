@@ -1,5 +1,6 @@
 //! Issues and ends tickets, and changes a user's own credentials (protocol section 24).
 
+pub(super) mod bindings;
 mod drops;
 mod links;
 pub(super) mod setup;
@@ -29,6 +30,12 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PortalCommand) -> Reply {
             check_proof(scope, user, command, ticket.enrolment)?;
             issue(scope, user, ticket, true)
         }
+        PortalStep::SignOn { ticket, person } => {
+            check_proof(scope, user, command, None)?;
+            bindings::sign_on(scope, user, ticket, person)
+        }
+        PortalStep::Bind(Some(name)) => bindings::bind(scope, user, name),
+        PortalStep::Bind(None) => bindings::unbind(scope, user),
         PortalStep::EndTicket(digest) => Ok(revoked(end_ticket(scope, user, digest), scope)),
         PortalStep::ChangeCredential { new, enrolment } => {
             check_no_setup(scope, user)?;
@@ -185,6 +192,7 @@ pub(super) fn user_changed(scope: &mut Scope<'_>, after: &User) {
 
 pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
     scope.remove::<crate::Setup>(username);
+    scope.beside_budget(|scope| scope.remove::<crate::Binding>(username));
     scope.remove::<ScriptTokens>(username);
     let Some(row) = scope.remove::<PortalUser>(username) else { return };
     scope.beside_budget(|scope| row.links.iter().for_each(|id| links::remove_rows(scope, *id)));

@@ -6,14 +6,14 @@ use super::named::display_name;
 use super::{Scope, tokens, validate};
 use crate::command::{PutApiKey, WriteCondition};
 use crate::event::EventKind;
-use crate::{Admin, CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
+use crate::{Admin, CommandOutput, Effect, Person, RecordKind, Refusal, Reply, Token, TokenKind};
 
 pub(super) fn bounds(command: &PutApiKey) -> Result<(), Refusal> {
     validate::text("name", &command.label, 0, 256)?;
     validate::text("description", &command.description, 0, validate::MAX_TEXT)
 }
 
-pub(super) fn apply(scope: &mut Scope<'_>, command: &PutApiKey) -> Reply {
+pub(super) fn apply(scope: &mut Scope<'_>, command: &PutApiKey, person: Option<Person>) -> Reply {
     let name = display_name(RecordKind::ApiKey, command.id.as_str());
     let before = scope.get::<Token>(&Token::api_key_name(&command.id));
     let hash = match (command.expected, &before, command.hash) {
@@ -31,7 +31,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PutApiKey) -> Reply {
     };
     bounds(command)?;
     check_admin(scope, command, before.as_deref())?;
-    write(scope, command, hash, before)
+
+    // An update gives its caller no secret, so the key remains its maker's.
+    let person = before.as_ref().map_or(person, |row| row.person.clone());
+    write(scope, command, hash, before, person)
 }
 
 fn check_admin(scope: &Scope<'_>, command: &PutApiKey, before: Option<&Token>) -> Result<(), Refusal> {
@@ -49,7 +52,13 @@ fn check_admin(scope: &Scope<'_>, command: &PutApiKey, before: Option<&Token>) -
     Ok(())
 }
 
-fn write(scope: &mut Scope<'_>, command: &PutApiKey, hash: [u8; 32], before: Option<Arc<Token>>) -> Reply {
+fn write(
+    scope: &mut Scope<'_>,
+    command: &PutApiKey,
+    hash: [u8; 32],
+    before: Option<Arc<Token>>,
+    person: Option<Person>,
+) -> Reply {
     let (revision, now, kind) = (scope.index, scope.wall.0, RecordKind::ApiKey);
     let after = Token {
         name: Token::api_key_name(&command.id),
@@ -65,6 +74,7 @@ fn write(scope: &mut Scope<'_>, command: &PutApiKey, hash: [u8; 32], before: Opt
         created_at: before.as_ref().map_or(now, |row| row.created_at),
         updated_at: now,
         revision,
+        person,
     };
     let field_changes = scope.changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
     if field_changes.is_empty()

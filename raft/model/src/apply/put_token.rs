@@ -3,7 +3,7 @@
 use super::{Scope, validate};
 use crate::command::PutToken;
 use crate::event::EventKind;
-use crate::{CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
+use crate::{CommandOutput, Effect, Person, RecordKind, Refusal, Reply, Token, TokenKind};
 
 pub(super) fn bounds(command: &PutToken) -> Result<(), Refusal> {
     validate::text("name", &command.name, 1, 128)?;
@@ -14,7 +14,7 @@ pub(super) fn bounds(command: &PutToken) -> Result<(), Refusal> {
     Ok(())
 }
 
-pub(super) fn apply(scope: &mut Scope<'_>, command: &PutToken) -> Reply {
+pub(super) fn apply(scope: &mut Scope<'_>, command: &PutToken, person: Option<Person>) -> Reply {
     bounds(command)?;
     let before = scope.get::<Token>(&command.name);
     if !command.replace && before.is_some() {
@@ -33,6 +33,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PutToken) -> Reply {
         created_at: before.as_ref().map_or(now, |row| row.created_at),
         updated_at: now,
         revision,
+        person,
     };
     let field_changes = scope.changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
     scope.put(after);

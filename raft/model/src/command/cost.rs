@@ -3,7 +3,7 @@
 
 use super::PortalStep::{
     BeginArchive, BeginTransfer, EndDrop, EndTransfer, IssueTicket, IssueToken, LeaveArchive, PassUse, ReturnUse,
-    SettleDrop, SpendFolder,
+    SettleDrop, SignOn, SpendFolder,
 };
 use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
 use crate::apply::{MAX_NODES, MAX_SECRETS};
@@ -74,7 +74,7 @@ impl Command {
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
             Command::Portal(command) => match command.step {
                 IssueTicket(_) | IssueToken(_) | BeginTransfer { .. } | EndTransfer { .. } => FEW,
-                EndDrop { .. } | SettleDrop { .. } => FEW,
+                EndDrop { .. } | SettleDrop { .. } | SignOn { .. } => FEW,
                 ReturnUse { .. } | PassUse { .. } | SpendFolder(_) | BeginArchive { .. } | LeaveArchive { .. } => FEW,
                 _ => COMMAND_ROWS,
             },
@@ -82,7 +82,9 @@ impl Command {
             Command::Renew(renew) => 1 + renew.renewals.len() as u64,
             Command::Account(AccountCommand::Settle(settle)) => ACCOUNT * settle.accounts.len() as u64,
             // These may revoke all tokens of an admin.
-            Command::PutAdmin(_) | Command::DeleteAdmin(_) | Command::IssueToken(_) => FEW + RECORD + TOKENS,
+            Command::PutAdmin(_) | Command::DeleteAdmin(_) | Command::IssueToken(_) | Command::SignOn(_) => {
+                FEW + RECORD + TOKENS
+            }
             Command::PutGroup(_)
             | Command::DeleteGroup(_)
             | Command::PutFolder(_)

@@ -26,6 +26,7 @@ impl Command {
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
             Command::WithFilesystem(with) => of_change(&with.change).max(Some((FILESYSTEMS, "a user's own storage"))),
+            Command::SignOn(_) => Some((crate::level::SIGN_ON_LOGINS, "sign-on")),
             Command::Portal(command) if command.step.level() == crate::level::PORTAL => PORTAL,
             Command::Portal(command) => Some((command.step.level(), "this part of the portal")),
             Command::PutGroup(put) if !put.spec.rules.upload_mode.is_empty() => UPLOAD_MODE,

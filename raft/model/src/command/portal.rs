@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::NewTotp;
 use crate::level::{GUEST_ARCHIVES, GUIDED_PORTAL, PORTAL, REPEATED_DROPS};
 use crate::{
-    DownloadNames, DropId, LinkId, LinkOptions, LinkSpec, LogIndex, SecretDigest, Ticket, User, Username, WallTime,
+    DownloadNames, DropId, LinkId, LinkOptions, LinkSpec, LogIndex, Person, SecretDigest, Ticket, User, Username,
+    WallTime,
 };
 
 /// A step for one version of a user.
@@ -101,6 +102,13 @@ pub enum PortalStep {
         link: LinkId,
         files: Vec<DownloadNames>,
     },
+    /// Binds the user to a name at the identity provider, or removes its binding.
+    Bind(Option<String>),
+    /// Like `IssueTicket`, for the person of the user's binding. The first one pins that person's identity.
+    SignOn {
+        ticket: Ticket,
+        person: Person,
+    },
 }
 
 /// All that a user can change about itself.
@@ -125,6 +133,7 @@ impl PortalStep {
             BeginArchive { .. } | LeaveArchive { .. } => GUEST_ARCHIVES,
             EndDrop { .. } | SettleDrop { .. } => REPEATED_DROPS,
             RecordRefusal { .. } => crate::level::LINK_HISTORY,
+            Bind(_) | SignOn { .. } => crate::level::SIGN_ON_LOGINS,
         }
     }
 

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::change::{self, Fields, JsonText};
-use crate::{LogIndex, LogTime, Name, NodeId, StorageName};
+use super::extensible::extensible;
+use crate::{LogIndex, LogTime, Name, NodeId, Person, StorageName};
 
 /// The cluster's identity and settings. They exist from the first entry on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,7 +96,7 @@ impl std::fmt::Debug for SealedSecret {
 }
 
 /// A bearer token for administration. Only its hash is known to the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
     pub name: String,
     /// SHA-256 of the token's text.
@@ -109,7 +110,11 @@ pub struct Token {
     pub created_at: u64,
     pub updated_at: u64,
     pub revision: LogIndex,
+    /// The person who has signed on, or who has made this token with another one.
+    pub person: Option<Person>,
 }
+
+extensible!(Token: [name + person] hash permissions expires_at kind created_at updated_at revision);
 
 const LOGIN: &str = "login:";
 const API_KEY: &str = "key:";
@@ -119,7 +124,7 @@ const API_KEY: &str = "key:";
 pub enum TokenKind {
     /// A named token with its own permissions.
     Standing,
-    /// A token from an admin's password login. Each call has the admin's current permissions.
+    /// A token from an admin's login, by password or by sign-on. Each call has the admin's current permissions.
     Login { admin: Name },
     /// An API key as in SFTPGo. Each API call acts for an admin, with that admin's current permissions. If `admin` is
     /// `None`, the caller names an admin, which must allow API keys.

@@ -12,6 +12,7 @@ mod hashes;
 mod membership;
 mod portal;
 mod rules;
+mod sign_on;
 mod snapshot;
 mod sources;
 mod upload_modes;

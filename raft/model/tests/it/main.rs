@@ -38,6 +38,7 @@ mod rights;
 mod rules;
 mod sessions;
 mod settings;
+mod sign_on;
 mod snapshots;
 mod ssh_clients;
 mod tenants;

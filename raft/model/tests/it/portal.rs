@@ -50,7 +50,7 @@ pub fn download(visit: u8, file: u16) -> DownloadNames {
     DownloadNames { own: name(u128::from(visit) + 1), left: name(0) }
 }
 
-fn with_portal_at(level: u32) -> World {
+pub fn with_portal_at(level: u32) -> World {
     let (mut world, _) = logged_in(level);
     update(
         &mut world,

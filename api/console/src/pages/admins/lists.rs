@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::service::callers::api_keys::ApiKeyView;
 use flotilla_api::service::request::rows::PageRequest;
-use flotilla_model::{Admin, AdminSpec, LogIndex, Record, RoleSpec, Status, Token, TokenKind};
+use flotilla_model::{Admin, AdminSpec, LogIndex, Person, Record, RoleSpec, Status, Token, TokenKind};
 use maud::{Markup, html};
 
 use super::{is_open_login, permissions, role, secrets};
@@ -82,7 +82,7 @@ fn tokens_card(cx: &Context, all: &[Arc<Token>]) -> Markup {
     let rows = html! {
         @for token in tokens.iter().take(ROWS) {
             tr {
-                td { b { (ui::text(&token.name)) } }
+                td { b { (ui::text(&token.name)) } (person(token.person.as_ref())) }
                 (permissions_cell(&token.permissions))
                 td.wide { (ui::day(token.created_at)) }
                 td { (expiry(token.expires_at)) }
@@ -101,7 +101,7 @@ fn keys_card(cx: &Context, keys: &[ApiKeyView]) -> Markup {
         @for key in keys.iter().take(ROWS) {
             @let (label, admin) = (if key.input.label.is_empty() { &key.id } else { &key.input.label }, &key.input.admin);
             tr {
-                td title=(ui::visible(&key.input.description)) { b { (ui::text(label)) } }
+                td title=(ui::visible(&key.input.description)) { b { (ui::text(label)) } (person(key.person.as_ref())) }
                 td.wide { (ui::code(&key.id)) }
                 td.wide { @if admin.is_empty() { "Any who allows it" } @else { (link("/admins/edit", admin)) } }
                 td { (expiry(key.input.expires_at)) }
@@ -129,7 +129,7 @@ fn login_row(cx: &Context, login: &Token) -> Markup {
     let left = ui::duration(login.expires_at.saturating_sub(wall_ms()));
     html! {
         li {
-            div { b { (ui::text(admin)) } small { "Since " (ui::time(login.created_at)) " · " (left) " left" } }
+            div { b { (ui::text(admin)) (person(login.person.as_ref())) } small { "Since " (ui::time(login.created_at)) " · " (left) " left" } }
             @if cx.caller.token_name() == Some(login.name.as_str()) {
                 span.pill { "This browser" }
             } @else {
@@ -152,6 +152,11 @@ fn roles_card(cx: &Context, roles: &[Arc<Record<RoleSpec>>]) -> Markup {
     };
     let empty = ui::empty(Icon::Users, "No roles yet", role::PURPOSE, "");
     ui::card("Roles", new_button("/admins/role/new", "New role"), paged(cx, "roles", roles.len(), rows, empty))
+}
+
+/// Names the person who has signed on, or who has made a credential.
+fn person(person: Option<&Person>) -> Markup {
+    html! { @if let Some(person) = person { " " span.soft { "(" (ui::text(&person.name)) ")" } } }
 }
 
 fn permissions_cell(permissions: &[String]) -> Markup {

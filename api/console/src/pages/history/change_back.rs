@@ -13,8 +13,9 @@ use super::Query;
 use crate::context::Context;
 use crate::ui;
 
-/// The fields that are not changed back. The history lacks secrets, and the last two are no settings.
-const LEFT_ALONE: [&str; 5] = ["password", "home_dir", "filesystem", "edited_fields", "lockout"];
+/// The fields that are not changed back. The history lacks secrets, and the user's form lacks the last five.
+const LEFT_ALONE: [&str; 8] =
+    ["password", "home_dir", "filesystem", "edited_fields", "lockout", "directory_entry", "sign_on", "sign_on_subject"];
 
 pub fn links(cx: &Context, event: &EventView) -> Markup {
     let (name, is_update) = (event.object_name.as_str(), event.kind == "user_updated");

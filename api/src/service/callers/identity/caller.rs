@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use flotilla_model::{Admin, LogIndex, Name, NodeId, Session, State, Token, User};
+use flotilla_model::{Admin, LogIndex, Name, NodeId, Person, Session, State, Token, User};
 
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -58,6 +58,25 @@ impl Caller {
 
     pub fn token_name(&self) -> Option<&str> {
         self.token.as_ref().map(|token| token.name.as_str())
+    }
+
+    /// Returns the person who has signed on, or who has made the caller's token.
+    pub fn person(&self) -> Option<&Person> {
+        self.token.as_ref()?.person.as_ref()
+    }
+
+    /// Returns the hash of the caller's token, if what it makes belongs to a person.
+    pub(in crate::service) fn maker(&self) -> Option<[u8; 32]> {
+        self.token.as_ref().filter(|token| token.person.is_some()).map(|token| token.hash)
+    }
+
+    /// Adds the person to the caller's name in the history. A token's own name can look the same, as in `x (ann)`. Only
+    /// the event of its creation tells the two apart.
+    pub(super) fn naming(self, person: Option<&Person>) -> Caller {
+        match person {
+            Some(person) => Caller { name: format!("{} ({})", self.name, person.name), ..self },
+            None => self,
+        }
     }
 
     pub fn permissions(&self) -> &[String] {

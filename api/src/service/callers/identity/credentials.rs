@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use flotilla_auth::{Cidr, name};
-use flotilla_model::{Admin, AdminSpec, Name, State, Status, Token, TokenKind, WallTime};
+use flotilla_model::{Admin, AdminSpec, Name, Person, State, Status, Token, TokenKind, WallTime};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
@@ -23,8 +23,20 @@ pub(super) fn by_certificate(state: &State, name: &str, source: Option<SocketAdd
     }
     let token = state.token(name).filter(|row| row.kind == TokenKind::Standing && admin.is_none());
     let nobody = || refused(format!("the client certificate names {name:?}, which is no active admin or token"));
-    let caller = caller_of_token(state, token.ok_or_else(nobody)?, None, source)?;
-    Ok(Caller { name: format!("admin certificate {name}"), ..caller })
+    let token = token.ok_or_else(nobody)?;
+    let caller = caller_of_token(state, token, None, source)?;
+    Ok(Caller { name: format!("admin certificate {name}"), ..caller }.naming(token.person.as_ref()))
+}
+
+/// Returns the caller that a person becomes by signing on as `admin`.
+pub(in crate::service) fn by_sign_on(
+    state: &State,
+    admin: &Name,
+    person: &Person,
+    source: Option<SocketAddr>,
+) -> Result<Caller, ApiError> {
+    let found = usable_admin(state, admin, source)?;
+    Ok(Caller { verified: Some(found.revision), ..of_admin(found, None, source) }.naming(Some(person)))
 }
 
 pub(in crate::service) fn by_token(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
@@ -80,7 +92,8 @@ pub(super) fn caller_of_token(
                 source,
                 in_bulk: false,
                 without_quorum: false,
-            });
+            }
+            .naming(row.person.as_ref()));
         }
         TokenKind::Login { admin } => admin,
         TokenKind::ApiKey { admin: Some(admin), .. } if named.is_none_or(|named| named == admin) => admin,
@@ -91,15 +104,20 @@ pub(super) fn caller_of_token(
             named.ok_or_else(|| refused("the API key names no admin: send it as ID.KEY.ADMIN"))?
         }
     };
-    let found = state.record::<AdminSpec>(admin).filter(|found| found.spec.status == Status::Enabled);
-    let found = found.ok_or_else(|| refused(format!("admin {admin} does not exist or is disabled")))?;
+    let found = usable_admin(state, admin, source)?;
     if matches!(row.kind, TokenKind::ApiKey { admin: None, .. }) && !found.spec.allow_api_key_auth {
         return Err(refused(format!("admin {admin} does not allow API keys (filters.allow_api_key_auth)")));
     }
+    Ok(of_admin(found, Some(Arc::clone(row)), source).naming(row.person.as_ref()))
+}
+
+fn usable_admin<'a>(state: &'a State, admin: &Name, source: Option<SocketAddr>) -> Result<&'a Arc<Admin>, ApiError> {
+    let found = state.record::<AdminSpec>(admin).filter(|found| found.spec.status == Status::Enabled);
+    let found = found.ok_or_else(|| refused(format!("admin {admin} does not exist or is disabled")))?;
     if !allows_source(found, source) {
         return Err(refused(format!("admin {admin} may not connect from this address (filters.allow_list)")));
     }
-    Ok(of_admin(found, Some(Arc::clone(row)), source))
+    Ok(found)
 }
 
 pub(super) fn allows_source(admin: &Admin, source: Option<SocketAddr>) -> bool {

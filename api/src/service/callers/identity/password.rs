@@ -11,6 +11,7 @@ use super::caller::{Caller, of_admin};
 use super::credentials::allows_source;
 use super::refused;
 use crate::error::{ApiError, Code};
+use crate::service::callers::throttle::Attempt;
 use crate::service::{STATUS_BARRIER, Service};
 
 /// The released name of this module, which filters in `log.level` may use.
@@ -42,12 +43,7 @@ impl Service {
         // Normalize the name, so that all its Unicode forms share one failure count.
         let name = name::record_name(name).map_or_else(|_| name.chars().take(MAX_LOGGED_NAME).collect(), String::from);
         let ip = source.map(|source| source.ip());
-        let attempt = self.throttle.admit(ip, &name).map_err(|wait| {
-            // At most a minute.
-            let retry_after_s = wait.as_millis().div_ceil(1_000).max(1) as u16;
-            let text = format!("too many failed logins: try again in {retry_after_s} s");
-            ApiError { retry_after_s, ..ApiError::new(Code::TooMany, text) }
-        })?;
+        let attempt = self.admit_login(source, &name)?;
         let state = self.state(stale).await?;
         // From here on the attempt counts, even if the client disconnects.
         attempt.counts();
@@ -69,6 +65,19 @@ impl Service {
                 Err(refused("unknown admin or wrong password"))
             }
         }
+    }
+
+    pub(in crate::service) fn admit_login<'a>(
+        &'a self,
+        source: Option<SocketAddr>,
+        name: &'a str,
+    ) -> Result<Attempt<'a>, ApiError> {
+        self.throttle.admit(source.map(|source| source.ip()), name).map_err(|wait| {
+            // At most a minute.
+            let retry_after_s = wait.as_millis().div_ceil(1_000).max(1) as u16;
+            let text = format!("too many failed logins: try again in {retry_after_s} s");
+            ApiError { retry_after_s, ..ApiError::new(Code::TooMany, text) }
+        })
     }
 
     /// Verifies an admin's password. If it is correct and the stored hash has another server's format, rehashes it. If

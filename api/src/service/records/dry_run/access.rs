@@ -6,7 +6,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use flotilla_model::Status::Disabled;
 use flotilla_model::command::OpenSession;
 use flotilla_model::{
-    Amount, Cidr, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, PortalRight, Refusal, State, User,
+    Amount, Cidr, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, PortalRight, Refusal, SIGN_ON,
+    State, User,
 };
 use flotilla_session::credentials::directory::DirectoryVerdict;
 use flotilla_session::login::filters::{LoginAttempt, address_allowed, check_portal_right, login_ruling, setup_ruling};
@@ -30,7 +31,7 @@ use crate::service::{Caller, Service};
 pub struct AccessQuestion {
     /// The client's IP address. It is required if the user has address rules.
     pub address: String,
-    /// `password` or `publickey`. By default either will do.
+    /// `password`, `publickey`, or `sign-on` for the portal. By default any will do.
     pub method: String,
     /// A permission for one operation, such as `upload` or `delete_files`. The default is `list` if a folder is given.
     pub permission: String,
@@ -163,16 +164,22 @@ impl Service {
             is_free_of_address_rules: false,
         };
         let login_by = |method| login_ruling(state, user, attempt(method));
-        let merit = |method: &&'static str| (credential(user, method, home).allows, login_by(*method).allows);
-        let method = question.methods(protocol).max_by_key(merit);
-        let method = method.ok_or_else(|| ApiError::field("method", "it is neither password nor publickey"))?;
+        let credential_for = |method| match method {
+            SIGN_ON => self.sign_on_ruling(state, user),
+            _ => credential(user, method, home),
+        };
+        let merit = |method: &&'static str| (credential_for(*method).allows, login_by(*method).allows);
+        let method = question.methods(protocol, state.binding(&user.username).is_some()).max_by_key(merit);
+        let unknown = || ApiError::field("method", "it is neither password nor publickey, nor sign-on with HTTP");
+        let method = method.ok_or_else(unknown)?;
         let is_given = !question.address.trim().is_empty();
         let refused_storage = || Source::Cluster.refuses(format!("this node cannot use storage {}", user.home.storage));
         Ok(vec![
             ("listener", self.listener_ruling(protocol, has_tls)),
             ("ban", self.address_ruling(caller, state, address, protocol).filter(|_| is_given)),
             ("login", Some(login_by(method))),
-            ("credential", Some(by_directory.unwrap_or_else(|| credential(user, method, home)))),
+            ("credential", (method == SIGN_ON && by_directory.is_some()).then(|| credential_for(method))),
+            ("credential", Some(by_directory.unwrap_or_else(|| credential_for(method)))),
             ("credential", store_in_portal(user, protocol, home)),
             ("credential", unfinished_setup(state, user, protocol, method)),
             ("credential", later_steps(state, user, protocol, home)),
@@ -238,10 +245,11 @@ impl AccessQuestion {
         }
     }
 
-    fn methods(&self, protocol: Protocol) -> impl Iterator<Item = &'static str> {
+    fn methods(&self, protocol: Protocol, has_binding: bool) -> impl Iterator<Item = &'static str> {
         let offered =
             LoginMethods::BASIC.into_iter().filter(move |method| protocol == Protocol::Ssh || *method == "password");
-        offered.filter(|method| self.method.is_empty() || self.method == *method)
+        let may_sign_on = protocol == Protocol::Http && (has_binding || self.method == SIGN_ON);
+        offered.chain(may_sign_on.then_some(SIGN_ON)).filter(|method| self.method.is_empty() || self.method == *method)
     }
 
     fn operation(&self) -> Result<Option<(Permission, VPath)>, ApiError> {
@@ -278,12 +286,18 @@ pub(in crate::service) fn obstacle_to_all_logins(state: &State, user: &User) -> 
             has_tls: true,
             is_free_of_address_rules: false,
         };
-        let rulings = [credential(user, method, home), login_ruling(state, user, attempt)];
+        let credential = match state.sign_on_obstacle(user) {
+            _ if method != SIGN_ON => credential(user, method, home),
+            Some(why) => Source::User.refuses(why),
+            None => Source::User.allows("user has a binding for sign-on"),
+        };
+        let rulings = [credential, login_ruling(state, user, attempt)];
         let mut rulings = rulings.into_iter().chain(later_steps(state, user, protocol, home)).enumerate();
         rulings.find(|(_, ruling)| !ruling.allows)
     };
     let ways = Protocol::ALL.into_iter().rev().flat_map(|protocol| match protocol {
         Protocol::Ssh => vec![(protocol, "password"), (protocol, "publickey")],
+        Protocol::Http if state.binding(&user.username).is_some() => vec![(protocol, "password"), (protocol, SIGN_ON)],
         Protocol::Ftp | Protocol::Http => vec![(protocol, "password")],
     });
     let obstacles: Vec<_> = ways.map(obstacle).collect::<Option<_>>()?;

@@ -14,7 +14,7 @@ use crate::login::AdmittedSession;
 use crate::rules::wall_time;
 
 /// The login method of a guest's session.
-pub(super) const METHOD: &str = "link";
+const METHOD: &str = "link";
 
 /// A working link with its owner. It may have no use left.
 #[derive(Clone)]
@@ -33,7 +33,7 @@ impl Core {
     pub async fn create_link(
         &self,
         connection: &Connection,
-        Holder { user, ticket }: &Holder,
+        Holder { user, ticket, .. }: &Holder,
         spec: LinkSpec,
     ) -> Result<(), PortalRefusal> {
         if !self.can_have_links(user) {
@@ -79,11 +79,11 @@ impl Core {
 
         connection.link.get_or_init(|| Arc::clone(&known.link));
         let max_age = self.recheck_policy(&known.owner).passes.unwrap_or_default();
-        self.confirm_pass(connection, &known.owner, None, max_age).await?;
+        self.confirm_pass(&self.pass_login(connection, &known.owner, METHOD), &known.owner, None, max_age).await?;
 
         // The directory's answer may have changed the owner, or ended the link.
         let guest = self.find_fresh(find).await?;
-        let login = self.pass_login(connection, &guest.owner);
+        let login = self.pass_login(connection, &guest.owner, METHOD);
         login.check(&guest.owner).map_err(|why| login.refuse(why))?;
         Ok(guest)
     }
@@ -107,7 +107,7 @@ impl Core {
         let mut proof = Proof::new(owner);
         proof.steps.push(METHOD);
 
-        let opened = self.open_by_pass(connection, owner, None, &proof).await;
+        let opened = self.open_by_pass(&self.pass_login(connection, owner, METHOD), owner, None, &proof).await;
         opened.inspect_err(|refusal| self.record_unadmitted(connection, &link.spec.digest, refusal)).map_err(for_guest)
     }
 

@@ -1,5 +1,6 @@
 //! Keeps one record for each outside user, whatever the user is called (protocol rule 19.5).
 
+use crate::apply::portal::bindings;
 use crate::apply::{Scope, change_user, validate};
 use crate::change::JsonText;
 use crate::command::IdentifiedAnswer;
@@ -64,7 +65,12 @@ pub(super) fn replace(scope: &mut Scope<'_>, row: &DirectoryLink) -> Reply {
         write(scope, &DirectoryLink { username: other, entry: String::new(), ..row.clone() });
     }
     write(scope, row);
-    Ok(CommandOutput::Revision(scope.index))
+
+    // The account may now be another person's, whom the bound one must not log in as.
+    match scope.state.user(&row.username).cloned() {
+        Some(user) if scope.state.binding(&row.username).is_some() => bindings::unbind(scope, &user),
+        _ => Ok(CommandOutput::Revision(scope.index)),
+    }
 }
 
 /// Stores or removes a link, and records the change in the history.

@@ -77,7 +77,8 @@ fn end_logins(scope: &mut Scope<'_>, name: &Name, command: &SetTotp) -> Result<(
     }
     let kept = command.keep_token.as_ref().and_then(|token| scope.get::<Token>(token));
     tokens::remove_logins(scope, name);
-    if let Some(token) = kept {
+    // A sign-on has given no code, so it ends too.
+    if let Some(token) = kept.filter(|token| token.person.is_none()) {
         scope.put(Token::clone(&token));
     }
     scope.put(Admin { revision: scope.index, updated_at: scope.wall.0, ..Admin::clone(&admin) });

@@ -4,7 +4,9 @@ use super::{changed, cut_sessions, end_all_tickets, enrol, revoked, set_password
 use crate::apply::{Scope, validate};
 use crate::command::{LoginEvent, NewTotp, OpenSession};
 use crate::event::EventKind;
-use crate::{HTTP, Refusal, Reply, SecretDigest, Session, Setup, State, StoredProtocol, User, Username, WallTime};
+use crate::{
+    HTTP, Refusal, Reply, SIGN_ON, SecretDigest, Session, Setup, State, StoredProtocol, User, Username, WallTime,
+};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -112,6 +114,6 @@ pub(super) fn admits(state: &State, open: &OpenSession) -> bool {
 /// Returns whether a setup stops a session with this stored protocol and method.
 fn stops(setup: &Setup, protocol: &str, method: &str) -> bool {
     let steps = method.split_once(':').map_or(method, |(steps, _)| steps);
-    let has_password = steps.split('+').any(|step| matches!(step, "password" | "keyboard-interactive"));
+    let has_password = steps.split('+').any(|step| matches!(step, "password" | "keyboard-interactive" | SIGN_ON));
     has_password && setup.stops_password(StoredProtocol::parse(protocol).name == HTTP)
 }

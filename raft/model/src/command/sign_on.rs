@@ -1,0 +1,14 @@
+//! The commands that give a person of an identity provider an admin's token (protocol section 27).
+
+use serde::{Deserialize, Serialize};
+
+use super::{IssueToken, PutApiKey, PutToken};
+use crate::Person;
+
+/// `maker` is the hash of the token with which a person asks. The new token gets that token's person.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SignOnCommand {
+    LogIn { token: IssueToken, person: Person },
+    PutToken { token: PutToken, maker: [u8; 32] },
+    PutApiKey { key: PutApiKey, maker: [u8; 32] },
+}
