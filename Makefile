@@ -8,7 +8,7 @@ CARGO ?= cargo
 .PHONY: suite-programs bench-programs gate-programs gate-needs gate-pytest test-gate test-boot lint-console
 .PHONY: test-console screenshot test-stores lint-java test-ftp test-uploads test-accounts test-clients test-shares
 .PHONY: bench-stores ssh-audit suites join-million import-million bench jepsen jepsen-smoke test-long soak mutants sim
-.PHONY: test-firefox sim-program sim-gate sim-replay sim-mutants test-jobs test-procedures
+.PHONY: test-firefox test-keycloak sim-program sim-gate sim-replay sim-mutants test-jobs test-procedures
 .PHONY: gate-clusters check-clusters check-needs test-sftpgo
 
 # `help` shows these targets first. Each other one with a `##` text stands under the `##@` heading above it.
@@ -224,6 +224,11 @@ test-firefox: test-programs ## the portal's uploads in Debian's Firefox (needs N
 	BROWSER=firefox $(BROWSER_TESTS)/install.sh
 	BROWSER=firefox FLOTILLA=$(TARGET)/debug/flotilla node --test --test-reporter=spec $(BROWSER_TESTS)/portal-uploads.test.js
 
+test-keycloak: test-programs ## sign-on in Chromium through Keycloak, which it gets from Maven (needs Node 20 and Java 17)
+	$(BROWSER_TESTS)/install.sh
+	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; install_keycloak; \
+	  KEYCLOAK=$$TOOLS/keycloak FLOTILLA=$(TARGET)/debug/flotilla node --test --test-reporter=spec $(BROWSER_TESTS)/sign-on.test.js
+
 screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic, and docs/portal.png
 	$(BROWSER_TESTS)/install.sh
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/screenshot.js $(MINUTES)
@@ -332,7 +337,7 @@ test-long:       ## the long tests with a new seed (or NEW_SEED=n); the simulati
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
 	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads test-jobs ARGS="-m ''"
 	$(MAKE) test-procedures test-kubernetes ARGS=
-	$(MAKE) test-firefox
+	$(MAKE) test-firefox test-keycloak
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 

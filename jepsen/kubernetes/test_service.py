@@ -3,8 +3,11 @@
 import json
 import os
 import subprocess
+import sys
 
-from operator_desk import SSH, UPGRADE, manual
+import yaml
+from operator_desk import REPOSITORY, SSH, UPGRADE, manual
+from support.openid import SECRET
 from support.processes import soon
 
 CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout portal.key -out portal.pem"
@@ -97,6 +100,28 @@ def test_a_renewed_certificate_is_served_without_a_restart(installed):
 
     soon(lambda: "second" in served_subject())
     assert installed.run(started) == containers
+
+
+def test_a_sign_on_begins_on_one_pod_and_ends_on_another(installed):
+    """It needs the portal of the test before. The provider is down until the pods are ready."""
+    values = (REPOSITORY / "docs/sign-on.md").read_text().split("```yaml\n")[1].split("```")[0]
+    ours = yaml.safe_load(values.replace("https://id.example.com/realms/corp", "https://10.202.0.2:9443"))
+    theirs = json.loads(installed.run("helm get values sftp -o json"))
+    ours["secrets"] += theirs["secrets"]
+    ours["extraConfig"] = f"{theirs['extraConfig']}\n{ours['extraConfig']}ca_file = '/etc/flotilla-secrets/sign-on/ca'"
+    (installed.folder / "sign-on.json").write_text(json.dumps(ours))
+
+    names = "-subj /CN=provider -addext subjectAltName=IP:10.202.0.2 -addext basicConstraints=CA:false"
+    installed.run(f"""{CERTIFICATE.replace("portal", "provider")} {names}
+        kubectl create secret generic sign-on --from-literal secret='{SECRET}' --from-file ca=provider.pem
+        {UPGRADE} --wait -f sign-on.json""")
+    installed.finds_a_whole_cluster()
+    installed.run("kubectl exec sftp-flotilla-0 -- flotilla user update partner --portal all")
+    installed.run("kubectl exec sftp-flotilla-0 -- flotilla sign-on bind partner ann@example.com")
+
+    addresses = f"{installed.pod_address(0)}:8443 {installed.pod_address(1)}:8443 {installed.address('portal')}"
+    script = f"PYTHONPATH={REPOSITORY}/jepsen {sys.executable} {REPOSITORY}/jepsen/kubernetes/sign_on.py"
+    assert "key.pub" in installed.run(f"{script} {addresses}")
 
 
 def test_ftp_goes_through_any_pod_also_with_ipv6(installed):

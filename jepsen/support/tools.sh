@@ -106,3 +106,18 @@ install_ceph() (
   done
   echo "${packages[*]}" >packages
 )
+
+install_keycloak() {
+  local version=26.5.6
+  local folder=$TOOLS/keycloak
+  if grep --quiet --no-messages "$version" "$folder/version.txt"; then return; fi
+
+  local part=$folder.part
+  rm -rf "$folder" "$part"
+  mkdir "$part"
+  mvn --quiet --batch-mode dependency:copy -DoutputDirectory="$part" \
+    -Dartifact="org.keycloak:keycloak-quarkus-dist:$version:tar.gz"
+  tar --extract --directory "$part" --file "$part/keycloak-quarkus-dist-$version.tar.gz"
+  mv "$part/keycloak-$version" "$folder"
+  rm -r "$part"
+}

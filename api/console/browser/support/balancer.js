@@ -21,22 +21,32 @@ export class Balancer {
   /** @type {import("node:net").Socket[]} */
   #clients = [];
   #statsPort = 0;
+  #adminPort = 0;
+
+  /** Sets `origin` and `portal` before the start, for nodes whose settings name them. */
+  async reserveAddresses() {
+    if (this.origin) return;
+
+    this.#adminPort = await freePort();
+    const link = createServer({ noDelay: true }, (client) => this.#relay(client, this.#adminPort));
+    this.origin = `https://127.0.0.1:${await listen(link)}`;
+    this.portal = `https://127.0.0.1:${await freePort()}`;
+  }
 
   /** @param {import("./cluster.js").Cluster} cluster */
   async start(cluster) {
-    const port = await freePort();
+    await this.reserveAddresses();
     this.#statsPort = await freePort();
     /** @type {NodeJS.ProcessEnv} */
     const env = {
       PATH: `${process.env.PATH}:/usr/sbin`,
       FLOTILLA_LB_SOCKET: `${cluster.folder}/haproxy.sock`,
       FLOTILLA_LB_BIND: `127.0.0.1:${await freePort()}`,
-      FLOTILLA_LB_ADMIN: `127.0.0.1:${port}`,
+      FLOTILLA_LB_ADMIN: `127.0.0.1:${this.#adminPort}`,
       FLOTILLA_LB_STATS: `127.0.0.1:${this.#statsPort}`,
       FLOTILLA_LB_SOURCE: SOURCE,
-      FLOTILLA_LB_PORTAL: `127.0.0.1:${await freePort()}`,
+      FLOTILLA_LB_PORTAL: new URL(this.portal).host,
     };
-    this.portal = `https://${env.FLOTILLA_LB_PORTAL}`;
     for (const [index, node] of cluster.nodes.entries()) {
       env[`FLOTILLA_NODE${index + 1}`] = `127.0.0.1:${node.sftp}`;
       env[`FLOTILLA_ADMIN${index + 1}`] = `127.0.0.1:${node.admin}`;
@@ -49,8 +59,6 @@ export class Balancer {
     new Child("haproxy", ["-db", "-f", `${cluster.folder}/haproxy.cfg`, "-f", `${ROOT}/deploy/haproxy/portal.cfg`], {
       env,
     });
-    const link = createServer({ noDelay: true }, (client) => this.#relay(client, port));
-    this.origin = `https://127.0.0.1:${await listen(link)}`;
     await this.untilPool({ ready: 3, live: 3 });
   }
 

@@ -53,9 +53,9 @@ process.on("exit", killChildren);
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 /** Polls until `check` returns a true value without an error. @param {string} what @param {() => unknown} check */
-export async function until(what, check) {
+export async function until(what, check, timeoutMs = TIMEOUT_MS) {
   let cause;
-  for (const end = Date.now() + TIMEOUT_MS; Date.now() < end; await setTimeout(100)) {
+  for (const end = Date.now() + timeoutMs; Date.now() < end; await setTimeout(100)) {
     try {
       if (await check()) return;
     } catch (error) {
