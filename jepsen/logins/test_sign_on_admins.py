@@ -2,11 +2,13 @@
 
 import json
 import re
+import subprocess
 
 import pytest
 import requests
+from support.cluster import PROGRAM
 from support.logins import Console, new_admin
-from support.processes import CommandFailed, soon
+from support.processes import CommandFailed, free_port, soon
 from support.servers import ok
 from support.sign_on import CONSOLE_URL, SHORT, START, cluster, new_name, text_of, visitor  # noqa: F401
 
@@ -52,7 +54,7 @@ def test_the_first_matching_line_gives_that_admins_permissions(cluster, visitor,
 @pytest.mark.parametrize(
     "name, claims, reason",
     [
-        ("root", {}, "the claim groups is missing"),
+        ("root", {}, "whose sub is id-root, and the claim groups is missing"),
         ("helpdesk", {"groups": ["Desk", "desks"]}, "the claim groups has no value that is admitted"),
         ("ann", {"email": "boss@example.com", "email_verified": False}, "email_verified is not true"),
         ("ann", CHANGING, "admin changing does not exist"),
@@ -154,6 +156,23 @@ def test_the_history_names_the_person_behind_a_token_and_a_key_and_one_command_r
     assert [cluster.rest("GET", "users", token=secret).status_code for secret in [key, token]] == [401, 401]
     assert [one.is_in() for one in [browser, renamed, colleague]] == [False, False, True]
     pytest.raises(CommandFailed, cluster.cli, "sign-on", "tokens", name, "--revoke").match("has no token")
+
+
+def test_a_persons_join_token_is_revoked_with_the_rest(cluster, visitor, tmp_path):
+    name = new_name()
+    browser = visitor("console").enter(name, token=IT)
+    page = ok(browser.submit("/web/admin/cluster", "/web/admin/cluster/add"))
+    token = re.search(r'id="join-token"[^>]*>(.*?)<', page.text)[1]
+
+    revoked = json.loads(cluster.cli("sign-on", "tokens", name, "--revoke"))
+
+    assert sorted(one["kind"] for one in revoked) == ["join", "login"]
+    config = tmp_path / "flotilla.toml"
+    node = f"node.data = '{tmp_path}/data'\npeers.listen = '127.0.0.1:{free_port()}'\n"
+    config.write_text(node + f"storage = [{{ name = 'files', path = '{cluster.folder}/files' }}]")
+    joined = subprocess.run([PROGRAM, "join", token, "--config", config], capture_output=True, text=True, check=False)
+    assert joined.returncode != 0 and "join token is not known" in joined.stderr
+    assert not (tmp_path / "data/cluster.key").exists()
 
 
 def test_a_password_login_names_no_person(cluster):

@@ -1,6 +1,7 @@
 """Breaks each check of a provider's answer in turn, at both sites."""
 
 import json
+import os
 import subprocess
 import time
 
@@ -239,3 +240,12 @@ def test_the_check_names_a_fault_and_still_prints_the_address(tmp_path, metadata
 
     assert done.returncode == 1 and reason in done.stderr
     assert "https://admin.example.com/web/oidc/redirect" in done.stderr
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder away")
+def test_the_check_reads_the_secret_as_the_services_user(tmp_path):
+    os.chown(tmp_path, 4242, 4242)
+
+    done = check(tmp_path, Provider())
+
+    assert done.returncode == 1 and "client_secret_file" in done.stderr and "Permission denied" in done.stderr

@@ -89,18 +89,42 @@ def test_the_first_login_pins_the_person_until_the_user_is_bound_again(cluster, 
     assert_refused(first, user.person, "has used it first", token={"sub": "first" + user.name})
 
 
-@pytest.mark.parametrize("words", ["unbind USER", "bind USER USER"])
-def test_a_leavers_link_ends_with_the_binding(cluster, visitor, bound, words):
-    user = bound()
-    browser = visitor("portal").enter(user.person)
+def make_link(browser):
     ok(upload(browser, "order", b"x"))
     made = browser.submit("/share/order?kind=file", days="1", name="Ann", max_uses="5")
-    link = re.search(r"/link/\w+", ok(made).text)[0]
+    return re.search(r"/link/\w+", ok(made).text)[0]
+
+
+@pytest.mark.parametrize("method", ["DELETE", "PUT"])
+def test_a_leavers_link_ends_with_the_binding(cluster, visitor, bound, method):
+    user = bound()
+    link = make_link(visitor("portal").enter(user.person))
     ok(visitor("portal").get(link))
 
-    cluster.cli("sign-on", *words.replace("USER", user.name).split())
+    answer = ok(cluster.rest(method, f"users/{user.name}/binding", {"name": new_name()})).json()
 
     assert not visitor("portal").get(link).ok
+    assert answer["warnings"][0] == f"the links of {user.name} have ended (1)"
+    assert "sign-on" in json.loads(cluster.cli("link", "list", user.name))[0]["ended"]
+
+
+def test_a_repeated_binding_keeps_the_links(cluster, visitor, bound):
+    user = bound()
+    link = make_link(visitor("portal").enter(user.person))
+
+    answer = ok(cluster.rest("PUT", f"users/{user.name}/binding", {"name": user.person.upper()})).json()
+
+    assert visitor("portal").get(link).ok and "stay open (1)" in answer["warnings"][0]
+
+
+def test_the_removal_of_an_unused_binding_warns_of_what_stays(cluster, visitor, bound):
+    user = bound(password=PASSWORD_HASH)
+    link = make_link(user.browser())
+
+    links, password = ok(cluster.rest("DELETE", f"users/{user.name}/binding")).json()["warnings"]
+
+    assert visitor("portal").get(link).ok
+    assert "stay open (1)" in links and "still has a password" in password
 
 
 def test_a_name_has_one_user(cluster, bound):
@@ -159,6 +183,7 @@ def test_a_user_without_passwords_signs_on_and_the_check_agrees(cluster, visitor
     assert visitor("portal").enter(user.person).is_in()
     assert cluster.get(f"users/{user.name}/access?protocol=HTTP")["allowed"]
     assert not cluster.get(f"users/{user.name}/access?protocol=FTP")["allowed"]
+    assert "only with the protocol HTTP" in str(cluster.get(f"users/{user.name}/access")["warnings"])
 
 
 def test_the_quota_and_the_session_limit_hold(visitor, bound):
@@ -269,6 +294,17 @@ def test_a_file_binds_its_new_lines_and_leaves_the_others_pinned(cluster, visito
 
     cluster.cli("sign-on", "bind", "--file", file, "--again")
     assert visitor("portal").enter(old.person, token={"sub": "of a new registration"}).is_in()
+
+
+def test_a_file_takes_no_account_from_a_person_who_has_signed_on(cluster, visitor, bound, tmp_path):
+    new, old = PortalUser(cluster), bound()
+    browser = visitor("portal").enter(old.person)
+    file = tmp_path / "names.csv"
+    file.write_text(f"{new.name},{new_name()}\n{old.name},{new_name()}\n")
+
+    pytest.raises(CommandFailed, cluster.cli, "sign-on", "bind", "--file", file).match("--again")
+
+    assert browser.is_in() and new.name not in bindings(cluster)
 
 
 def test_the_manuals_command_adds_a_user_who_only_signs_on(cluster, visitor):

@@ -125,8 +125,8 @@ fn wall_time() -> Result<WallTime> {
 /// Tells the operator what of the saved cluster does not go on by itself.
 fn stopped_notes(saved: &State) -> Vec<String> {
     let mut notes = vec![
-        "revocations since the backup are undone: removed or disabled users and admins, and their old passwords, keys \
-         and tokens, work again. Repeat those changes before clients can reach the node"
+        "revocations since the backup are undone: removed or disabled users and admins, and their old passwords, keys, \
+         tokens and bindings, work again. Repeat those changes before clients can reach the node"
             .to_owned(),
         "logins to the portal and links for guests have ended".to_owned(),
         format!(

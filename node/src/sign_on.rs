@@ -39,7 +39,8 @@ pub async fn check(file: &Path) -> Result<Vec<SignOnSite>> {
 
     let mut sites = Vec::new();
     for section in config.sign_on_sections() {
-        let sign_on = open(section)?;
+        // As root, the check would pass with a secret that the service cannot read.
+        let sign_on = crate::owner::run(&config.node.data, || open(section))?;
         sites.push(SignOnSite {
             section: section.key,
             issuer: section.settings.issuer.clone(),

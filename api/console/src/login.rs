@@ -73,12 +73,12 @@ pub fn login_page(console: &Console, visit: &Visit, values: &Fields, error: Opti
         false => ("Log in", "Log in", login_fields(&form)),
     };
     let next = next_page(values.get("next"));
-    let sign_on = console.config.sign_on.as_ref().filter(|_| !is_first_run);
+    let sign_on = if is_first_run { None } else { console.config.sign_on.as_ref() };
     let content = html! {
         form.card.narrow.form method="post" action=(ui::url("/login", &[])) {
             h1 { (title) }
             @if console.service.is_isolated() {
-                (ui::notice(Tone::Bad, "This node has no quorum. You can log in to read, for 15 minutes.", ""))
+                (ui::notice(Tone::Bad, "This node has no quorum. You can log in to read for 15 minutes, with a password.", ""))
             }
             (form.problem())
             @if let Some(sign_on) = sign_on { (sign_on.link(next)) }

@@ -25,7 +25,7 @@ pub enum SignOnCommand {
     /// Lets the person with this name at the identity provider log in to the portal as a user.
     ///
     /// The first login ties the binding to that person's account there. Binding again frees it, and ends the user's
-    /// logins to the portal and its links.
+    /// logins to the portal. Another name also ends the user's links, if somebody has signed on.
     #[command(
         after_help = "Examples:\n  flotilla sign-on bind acme ann@acme.example\n  flotilla sign-on bind --file names.csv"
     )]
@@ -37,11 +37,11 @@ pub enum SignOnCommand {
         /// CSV file with a user and a name on each line, and no header. Lines that are bound already change nothing.
         #[arg(long, conflicts_with = "username")]
         file: Option<PathBuf>,
-        /// Binds those lines too, as after a change of the issuer.
+        /// Binds those lines too, as after a change of the issuer. Also allows a new name where somebody has signed on.
         #[arg(long, requires = "file", conflicts_with = "username")]
         again: bool,
     },
-    /// Removes a user's binding, and ends the user's logins to the portal and its links.
+    /// Removes a user's binding, and ends its logins to the portal. Its links end too, if somebody has signed on.
     Unbind { username: String },
     /// Lists the bindings.
     List,

@@ -131,7 +131,9 @@ impl SignOn {
             return Ok(&rule.admin);
         }
 
-        let mut reasons = vec![format!("no admin is set for {}", signed_on.person.name)];
+        // The operator needs the subject for a line that admits this person alone.
+        let Person { name, identity } = &signed_on.person;
+        let mut reasons = vec![format!("no admin is set for {name}, whose sub is {}", identity.subject)];
         for rule in rules {
             let lack = signed_on.claims.lack_of(&rule.claim);
             if !reasons.contains(&lack) {

@@ -21,7 +21,11 @@ pub struct SignOnSection<'a> {
 
 impl Config {
     pub fn console_sign_on(&self) -> Option<SignOnSection<'_>> {
-        let settings = self.admin.sign_on.as_ref().filter(|_| self.admin.console)?;
+        if !self.admin.console {
+            return None;
+        }
+
+        let settings = self.admin.sign_on.as_ref()?;
         Some(SignOnSection { key: "admin.sign_on", settings, public_url: &self.admin.public_url })
     }
 

@@ -9,6 +9,7 @@ pub fn token(token: &model::Token) -> v1::Token {
         model::TokenKind::Standing => "standing",
         model::TokenKind::Login { .. } => "login",
         model::TokenKind::ApiKey { .. } => "api_key",
+        model::TokenKind::Join => "join",
     };
     v1::Token {
         kind: kind.to_owned(),

@@ -7329,7 +7329,8 @@ pub mod credentials_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Sets or removes a user's binding. A change of one ends the user's logins to the portal. Permission as above.
+        /// Sets or removes a user's binding. A change of one ends the user's logins to the portal. Its links end too, if a
+        /// person who has signed on loses it. Permission as above.
         pub async fn set_binding(
             &mut self,
             request: impl tonic::IntoRequest<super::SetBindingRequest>,
@@ -7558,7 +7559,8 @@ pub mod credentials_server {
             tonic::Response<super::ListBindingsResponse>,
             tonic::Status,
         >;
-        /// Sets or removes a user's binding. A change of one ends the user's logins to the portal. Permission as above.
+        /// Sets or removes a user's binding. A change of one ends the user's logins to the portal. Its links end too, if a
+        /// person who has signed on loses it. Permission as above.
         async fn set_binding(
             &self,
             request: tonic::Request<super::SetBindingRequest>,
@@ -19836,7 +19838,7 @@ pub struct Token {
     pub expires_at: u64,
     #[prost(uint64, tag = "4")]
     pub revision: u64,
-    /// standing, login or api_key.
+    /// standing, login or api_key. A join token that a person has made after a sign-on has the kind join.
     #[prost(string, tag = "5")]
     #[schemars(extend("enum" = ["standing", "login", "api_key"]))]
     pub kind: ::prost::alloc::string::String,

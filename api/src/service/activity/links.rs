@@ -93,9 +93,14 @@ fn describe(state: &State, owner: &User, stored: &Arc<Link>) -> v1::Link {
     }
 }
 
+pub(in crate::service) fn count_open_links(state: &State, user: &User) -> usize {
+    links_of(state, user).iter().filter(|link| link.ended.is_empty()).count()
+}
+
 /// Warns after a new password of what the old one may have opened, of what stays open, and of a pending setup.
 pub(in crate::service) fn warn_of_own_access(state: &State, user: &User) {
-    let (name, links) = (&user.username, links_of(state, user).iter().filter(|link| link.ended.is_empty()).count());
+    let name = &user.username;
+    let links = count_open_links(state, user);
     if links > 0 {
         request_context::warn(format!(
             "password: the user's links stay open ({links}): see `flotilla link list {name}`"

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::MembershipRefusal::NoMajority;
-use flotilla_model::command::{MakeJoinToken, Note, RemoveMember, RemoveNode};
+use flotilla_model::command::{MakeJoinToken, Note, RemoveMember, RemoveNode, SignOnCommand};
 use flotilla_model::level::{FEATURE_LEVEL, REMOVES_LEARNERS};
 use flotilla_model::{Command, CommandId, Node, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
@@ -97,7 +97,14 @@ impl Service {
         let hash = checks::hash(hash)?;
         let ca_fingerprint = self.vault()?.ca_fingerprint();
         let life_ms = u64::from(life_seconds) * 1_000;
-        let changed = self.change(caller, id, Command::MakeJoinToken(MakeJoinToken { hash, life_ms })).await?;
+
+        let token = MakeJoinToken { hash, life_ms };
+        let command = match caller.maker() {
+            Some(maker) => Command::SignOn(Box::new(SignOnCommand::MakeJoinToken { token, maker })),
+            None => Command::MakeJoinToken(token),
+        };
+        let changed = self.change(caller, id, command).await?;
+
         let state = self.local_state();
         let own = self.cluster.node();
         let mut members: Vec<_> = state.nodes().filter(|row| row.alive && !row.leaving).collect();

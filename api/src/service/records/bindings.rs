@@ -10,6 +10,7 @@ use flotilla_session::rules::{Ruling, Source};
 
 use crate::access::Verb;
 use crate::error::ApiError;
+use crate::service::activity::links::count_open_links;
 use crate::service::request::request_context;
 use crate::service::request::rows::PageRequest;
 use crate::service::{AppliedChange, Caller, Service};
@@ -64,9 +65,15 @@ impl Service {
             let user = state.user(&username).ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
             Ok(step.of(user))
         };
+        let before = self.state(false).await?;
         let changed = self.change_on(caller, id, command).await?;
 
-        if let Some(why) = self.obstacle_to_sign_on(&self.local_state(), &username).filter(|_| bound_name.is_some()) {
+        if before.binding(&username).is_some() {
+            warn_of_other_access(&before, &self.local_state(), &username);
+        }
+        if bound_name.is_some()
+            && let Some(why) = self.obstacle_to_sign_on(&self.local_state(), &username)
+        {
             request_context::warn(format!("{username} cannot sign on yet: {why}"));
         }
         Ok(changed)
@@ -96,5 +103,23 @@ impl Service {
             Some(why) => Source::User.refuses(why),
             None => Source::User.allows("user has a binding for sign-on, and the identity provider was not asked"),
         }
+    }
+}
+
+/// Says what a changed binding has ended, and what its former person may still use. An operator would else take a
+/// success for the end of that person's access.
+fn warn_of_other_access(before: &State, after: &State, username: &Username) {
+    let count = |state: &State| state.user(username).map_or(0, |user| count_open_links(state, user));
+    if count(after) > 0 {
+        request_context::warn(format!(
+            "the links of {username} stay open ({}): see `flotilla link list {username}`",
+            count(after)
+        ));
+    } else if count(before) > 0 {
+        request_context::warn(format!("the links of {username} have ended ({})", count(before)));
+    }
+
+    if after.user(username).is_some_and(|user| user.password_hash.is_some() || !user.public_keys.is_empty()) {
+        request_context::warn(format!("{username} still has a password or a key, which the former person may know"));
     }
 }

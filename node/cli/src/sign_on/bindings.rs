@@ -41,11 +41,19 @@ async fn bind_without_id(client: &Client, username: &str, name: &str) -> Result<
 /// Skips the lines that are bound already, unless `again`. A nightly run would else free every binding.
 pub(super) async fn bind_all(client: &Client, file: &Path, again: bool) -> Result<Output, CliError> {
     let lines = read(file).map_err(|why| CliError::usage(format!("--file {}: {why}", file.display())))?;
-    let bound = BTreeMap::from_iter(all(client).await?.into_iter().map(|row| (row.username, row.name)));
+    let bound = BTreeMap::from_iter(all(client).await?.into_iter().map(|row| (row.username.clone(), row)));
     let is_new = |[username, name]: &&[String; 2]| {
-        again || !bound.get(username).is_some_and(|old| old.eq_ignore_ascii_case(name))
+        again || !bound.get(username).is_some_and(|old| old.name.eq_ignore_ascii_case(name))
     };
     let new = Vec::from_iter(lines.iter().filter(is_new));
+
+    // A person's new name needs no new binding, and one would end the user's links.
+    let is_in_use = |username: &String| bound.get(username).is_some_and(|old| !old.subject.is_empty());
+    if !again && let Some([username, name]) = new.iter().find(|[username, _]| is_in_use(username)) {
+        return Err(CliError::usage(format!(
+            "nothing was changed, because somebody signs on as {username}: --again hands that user over to {name}"
+        )));
+    }
 
     let mut warnings = Vec::new();
     for (done, [username, name]) in new.iter().enumerate() {

@@ -12,8 +12,8 @@ const COLUMNS: &[&str] = &["name", "kind", "person", "subject", "admin", "create
 /// A token can make another one until it is revoked, so one round may not find them all.
 const MAX_ROUNDS: usize = 10;
 
-const WHAT_REMAINS: &str = "Close the account at the identity provider, or the person can sign on again. Join tokens, \
-    admins, passwords, bindings and SSH authorities that the person has set remain: search the history for the name";
+const WHAT_REMAINS: &str = "Close the account at the identity provider, or the person can sign on again. Nodes, \
+    admins, passwords, bindings and SSH authorities that the person has added remain: search the history for the name";
 
 pub(super) async fn list(client: &Client, person: Option<&str>) -> Result<Output, CliError> {
     let mut tokens = of_people(client).await?;

@@ -196,7 +196,7 @@ impl Core {
         let username = token.split_once('.').and_then(|(name, _)| URL_SAFE_NO_PAD.decode(name).ok());
         let username = username.and_then(|name| name::username(str::from_utf8(&name).ok()?).ok());
         let (username, digest) = (username.ok_or(PortalRefusal::Unknown)?, digest_of(token.as_bytes()));
-        let has_signed_on = token.contains(sign_on::MARK);
+        let has_signed_on = token.split_once('.').is_some_and(|(_, rest)| rest.starts_with(sign_on::MARK));
         let find = |state: &State| {
             let user = state.user(&username)?;
             let ticket = state.ticket(user, &digest, wall_time())?.clone();

@@ -1,6 +1,6 @@
 //! Deletes an administration token.
 
-use super::Scope;
+use super::{Scope, make_join_token};
 use crate::command::DeleteToken;
 use crate::event::EventKind;
 use crate::{CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};
@@ -15,6 +15,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteToken) -> Reply {
         _ => {}
     }
     scope.remove::<Token>(&name);
+    if row.kind == TokenKind::Join {
+        make_join_token::revoke(scope, &row.hash);
+    }
     let (kind, name) = match &row.kind {
         TokenKind::ApiKey { id, .. } => (RecordKind::ApiKey, id.to_string()),
         _ => (RecordKind::Token, name),

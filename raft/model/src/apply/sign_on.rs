@@ -1,6 +1,6 @@
 //! Issues the tokens of a person who signs on as an admin (protocol rules 27.1 and 27.2).
 
-use super::{Scope, issue_token, put_api_key, put_token, validate};
+use super::{Scope, issue_token, make_join_token, put_api_key, put_token, validate};
 use crate::command::SignOnCommand;
 use crate::{Person, Refusal, Reply, TotpOwner};
 
@@ -17,6 +17,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &SignOnCommand) -> Reply {
         }
         SignOnCommand::PutToken { token, maker } => put_token::apply(scope, token, person_of(scope, maker)?),
         SignOnCommand::PutApiKey { key, maker } => put_api_key::apply(scope, key, person_of(scope, maker)?),
+        SignOnCommand::MakeJoinToken { token, maker } => {
+            make_join_token::for_person(scope, token, person_of(scope, maker)?)
+        }
     }
 }
 
@@ -25,6 +28,7 @@ pub(super) fn bounds(command: &SignOnCommand) -> Result<(), Refusal> {
         SignOnCommand::LogIn { person, .. } => check_person(person),
         SignOnCommand::PutToken { token, .. } => put_token::bounds(token),
         SignOnCommand::PutApiKey { key, .. } => put_api_key::bounds(key),
+        SignOnCommand::MakeJoinToken { .. } => Ok(()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{IssueToken, PutApiKey, PutToken};
+use super::{IssueToken, MakeJoinToken, PutApiKey, PutToken};
 use crate::Person;
 
 /// `maker` is the hash of the token with which a person asks. The new token gets that token's person.
@@ -11,4 +11,5 @@ pub enum SignOnCommand {
     LogIn { token: IssueToken, person: Person },
     PutToken { token: PutToken, maker: [u8; 32] },
     PutApiKey { key: PutApiKey, maker: [u8; 32] },
+    MakeJoinToken { token: MakeJoinToken, maker: [u8; 32] },
 }

@@ -244,7 +244,8 @@ impl State {
             (self.is_misdated(link.created_at.0, now), "it was made while the server's clock was ahead"),
             (!self.is_unbroken_since(link.event), "the cluster was restored or recovered"),
         ];
-        let lapse = has_lapsed.then_some("its folder was removed, or its owner's rights or folders were changed");
+        let lapse =
+            has_lapsed.then_some("its folder was removed, or its owner's rights, folders or sign-on were changed");
         first_reason(history).or_else(|| self.link_misfit(link, owner)).or(lapse)
     }
 

@@ -129,12 +129,18 @@ pub enum TokenKind {
     /// An API key as in SFTPGo. Each API call acts for an admin, with that admin's current permissions. If `admin` is
     /// `None`, the caller names an admin, which must allow API keys.
     ApiKey { id: Name, label: String, description: String, admin: Option<Name> },
+    /// Stands for the [`JoinToken`] with the same hash, which a person has made. Its deletion revokes that token. It
+    /// permits no call.
+    Join,
 }
 
 impl Token {
     pub fn login_name(admin: &Name, hash: &[u8; 32]) -> String {
-        let mark: String = hash[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-        format!("{LOGIN}{admin}:{mark}")
+        format!("{LOGIN}{admin}:{}", mark(hash))
+    }
+
+    pub(crate) fn join_name(hash: &[u8; 32]) -> String {
+        format!("join:{}", mark(hash))
     }
 
     pub fn api_key_name(id: &Name) -> String {
@@ -159,8 +165,12 @@ impl Token {
     /// Returns the admin that the token belongs to.
     pub fn admin(&self) -> Option<&Name> {
         match &self.kind {
-            TokenKind::Standing | TokenKind::ApiKey { admin: None, .. } => None,
+            TokenKind::Standing | TokenKind::Join | TokenKind::ApiKey { admin: None, .. } => None,
             TokenKind::Login { admin } | TokenKind::ApiKey { admin: Some(admin), .. } => Some(admin),
         }
     }
+}
+
+fn mark(hash: &[u8; 32]) -> String {
+    hash[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -33,6 +33,11 @@ pub fn put_token(number: u8, maker: u8) -> Command {
     Command::SignOn(Box::new(SignOnCommand::PutToken { token, maker: [maker; 32] }))
 }
 
+pub fn make_join_token(number: u8, life_ms: u64) -> Command {
+    let token = MakeJoinToken { hash: [number; 32], life_ms };
+    Command::SignOn(Box::new(SignOnCommand::MakeJoinToken { token, maker: [1; 32] }))
+}
+
 pub fn api_key(number: u8) -> PutApiKey {
     PutApiKey {
         id: kept("key"),
@@ -95,6 +100,33 @@ fn a_revoked_token_makes_no_other() {
     world.run(put_token(3, 2)).unwrap_err();
     world.run(Command::SignOn(Box::new(SignOnCommand::PutApiKey { key: api_key(3), maker: [2; 32] }))).unwrap_err();
     assert!(world.state.token_by_hash(&[3; 32]).is_none());
+}
+
+#[test]
+fn a_persons_join_token_admits_a_node_unless_it_is_revoked() {
+    let (mut world, revision) = with_boss();
+    world.run(log_in(revision)).unwrap();
+    world.run(make_join_token(2, 60_000)).unwrap();
+    world.run(make_join_token(3, 60_000)).unwrap();
+    assert_eq!(person_of(&world, 2), Some(person("ann", "1")));
+
+    let name = world.state.token_by_hash(&[2; 32]).unwrap().name.clone();
+    world.run(Command::DeleteToken(DeleteToken { name, expected_revision: None })).unwrap();
+
+    let refused = world.run(Command::AdmitNode(admit_node([2; 32], 9)));
+    assert_eq!(refused, Err(Refusal::Membership(MembershipRefusal::UnknownToken)));
+    world.run(Command::AdmitNode(admit_node([3; 32], 9))).unwrap();
+}
+
+#[test]
+fn expired_join_tokens_leave_the_list_of_tokens() {
+    let (mut world, revision) = with_boss();
+    world.run(log_in(revision)).unwrap();
+    world.run(make_join_token(2, 1)).unwrap();
+
+    world.run(make_join_token(3, 1)).unwrap();
+
+    assert_eq!([2, 3].map(|number| person_of(&world, number).is_some()), [false, true]);
 }
 
 #[test]

@@ -63,7 +63,7 @@ async fn page(cx: &Context, error: Option<&ApiError>) -> Outcome {
             (form.field("name", "Name at the identity provider").autocomplete("off").autofocus().text())
             small {
                 "The next person who signs on with this name gets the account."
-                @if binding.is_some() { " The user's logins to the portal end, and so do its links." }
+                @if binding.is_some() { " The user's logins to the portal end. If a person who has signed on loses it, its links end too." }
             }
             (cx.form_tokens())
             div.row {

@@ -95,6 +95,7 @@ pub(super) fn caller_of_token(
             }
             .naming(row.person.as_ref()));
         }
+        TokenKind::Join => return Err(refused("a join token only admits a node")),
         TokenKind::Login { admin } => admin,
         TokenKind::ApiKey { admin: Some(admin), .. } if named.is_none_or(|named| named == admin) => admin,
         TokenKind::ApiKey { admin: Some(admin), .. } => {

@@ -130,6 +130,9 @@ impl Service {
             Vec::from_iter(rulings.iter().filter_map(|(check, ruling)| Some(Finding::of(check, ruling.as_ref()?))));
         let (mut warnings, mut is_barred_lately) = (flaws_of_user(&state, &user, self.storage_folders()), false);
         warnings.extend(self.flaws_of_upload_mode(&state, &user));
+        if question.protocol.is_empty() && state.binding(&user.username).is_some() {
+            warnings.push("this answer is for SSH: the user's sign-on counts only with the protocol HTTP".into());
+        }
         if question.address.trim().is_empty() {
             let (addresses, protocol) = (self.last_addresses(caller, &user).await, question.protocol()?);
             let barred = self.barred_address(caller, &state, addresses.into_iter().map(|address| (address, protocol)));

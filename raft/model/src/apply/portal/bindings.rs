@@ -20,7 +20,11 @@ pub(super) fn bind(scope: &mut Scope<'_>, user: &User, name: &str) -> Reply {
     }
 
     write(scope, &user.username, Some(new));
-    let nodes = before.map(|before| end_access(scope, user, &before)).unwrap_or_default();
+    let Some(before) = before else { return Ok(revoked(Vec::new(), scope)) };
+
+    // The same name comes again from a repeated request, or after a change of the issuer. Nobody has left then.
+    let person_leaves = before.pin.is_some() && !before.name.eq_ignore_ascii_case(name);
+    let nodes = end_access(scope, user, person_leaves);
     Ok(revoked(nodes, scope))
 }
 
@@ -30,7 +34,7 @@ pub(in crate::apply) fn unbind(scope: &mut Scope<'_>, user: &User) -> Reply {
     };
 
     write(scope, &user.username, None);
-    let nodes = end_access(scope, user, &before);
+    let nodes = end_access(scope, user, before.pin.is_some());
     Ok(revoked(nodes, scope))
 }
 
@@ -50,17 +54,16 @@ pub(super) fn sign_on(scope: &mut Scope<'_>, user: &User, ticket: &Ticket, perso
     Ok(issued)
 }
 
-/// Ends all tickets and links, because the state does not record which of them the bound person has made.
+/// Ends all tickets, because the state does not record which of them the bound person has made.
 ///
-/// A link would else give that person the files of the account's next holder.
-fn end_access(scope: &mut Scope<'_>, user: &User, binding: &Binding) -> Vec<NodeId> {
+/// A person who leaves the account loses all its links too. A link would else give that person the next holder's files.
+fn end_access(scope: &mut Scope<'_>, user: &User, person_leaves: bool) -> Vec<NodeId> {
     end_all_tickets(scope, &user.username);
 
-    let has_signed_on = binding.pin.is_some();
-    if has_signed_on {
+    if person_leaves {
         edit(scope, &user.username, |row| row.lapsed = row.links.clone());
     }
-    cut_sessions(scope, user, |row| Ticket::in_method(&row.method).is_some() || has_signed_on && row.link().is_some())
+    cut_sessions(scope, user, |row| Ticket::in_method(&row.method).is_some() || person_leaves && row.link().is_some())
 }
 
 /// Stores or removes a binding, and records the change in the history.

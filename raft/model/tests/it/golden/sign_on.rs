@@ -6,7 +6,7 @@ use flotilla_model::*;
 use super::full_history::hex;
 use super::{entry, hold_against_golden};
 use crate::portal::{demo, ticket};
-use crate::sign_on::{api_key, log_in, person, put_token, with_boss};
+use crate::sign_on::{api_key, log_in, make_join_token, person, put_token, with_boss};
 
 #[test]
 fn the_records_of_sign_on_stay_the_same() {
@@ -21,6 +21,7 @@ fn the_records_of_sign_on_stay_the_same() {
         PortalStep::Bind(Some("ann".into())).of(&user),
         PortalStep::SignOn { ticket: ticket(1), person: person("ann", "1") }.of(&user),
         PortalStep::Bind(None).of(&user),
+        make_join_token(4, 60_000),
     ] {
         assert_eq!(command.needs_level().map(|(level, _)| level), Some(level::SIGN_ON_LOGINS));
         world.run(command.clone()).unwrap();
