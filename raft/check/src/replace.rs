@@ -4,8 +4,11 @@
 //! OPEN calls the real table, and the model implements the other rules itself. A file is a list of blocks. The
 //! client may be cut at any step, and the node may notice that much later, or die. So an earlier attempt may still
 //! write or publish beside the retry. The retry's node may not have applied the notes yet.
+//!
+//! Other programs use the storage too. A collector takes the new file away, and a writer reuses a draft's inode number.
 
 mod client;
+mod others;
 mod reader;
 mod server;
 mod variant;
@@ -16,7 +19,7 @@ pub use self::client::Uploader;
 use self::client::{Client, Shown};
 pub use self::reader::Downloader;
 use self::reader::Reader;
-use self::server::{Note, NoteState, Upload};
+use self::server::{FileId, Note, NoteState, Upload};
 pub use self::variant::Variant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -31,7 +34,14 @@ const NEW: [Block; 3] = [Block::New(0), Block::New(1), Block::New(2)];
 /// A state of the model.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ModelState {
+    /// The file at the name. It is empty if the name is free.
     stored: Vec<Block>,
+    stored_id: FileId,
+    /// Whether the storage can tell a file from a later one with the same inode number.
+    has_identities: bool,
+    /// The file whose CLOSE the client has got an OK for.
+    acknowledged: Option<FileId>,
+    is_collected: bool,
     /// The notes of the name, oldest first.
     notes: Vec<Note>,
     /// The running uploads. Each is named by the number of its attempt.
@@ -70,6 +80,12 @@ pub enum Step {
     Fail(usize),
     DropPart,
     Expire,
+    /// The command that ends a published upload's note is applied.
+    Forget(usize),
+    /// The node dies before it has sent that command.
+    LoseForget(usize),
+    Collect,
+    ReuseInode,
 }
 
 /// The model of resuming an interrupted replacement, with the parameters of one search.
@@ -89,18 +105,22 @@ impl Model for ReplaceModel {
     fn init_states(&self) -> Vec<ModelState> {
         let mut states = Vec::new();
         for client in [Client::Starting, Client::StartingOverlay] {
-            states.extend((1..=4).map(|size| ModelState {
-                stored: vec![Block::Old; size],
-                client,
-                ..ModelState::default()
-            }));
+            for has_identities in [false, true] {
+                states.extend((1..=4).map(|size| ModelState {
+                    stored: vec![Block::Old; size],
+                    has_identities,
+                    client,
+                    ..ModelState::default()
+                }));
+            }
         }
         states
     }
 
     fn actions(&self, s: &ModelState, steps: &mut Vec<Step>) {
         use Step::*;
-        steps.extend([Client, Cut, CutAndLag, GiveUp, Reader, DropPart, Expire]);
+        steps.extend([Client, Cut, CutAndLag, GiveUp, Reader, DropPart, Expire, Collect, ReuseInode]);
+        steps.extend(s.notes.iter().flat_map(|note| [Forget(note.id), LoseForget(note.id)]));
         steps.extend(
             s.uploads.iter().flat_map(|upload| [Checkpoint, Publish, End, Stall, Fail].map(|step| step(upload.id))),
         );
@@ -122,6 +142,10 @@ impl Model for ReplaceModel {
             Step::Fail(id) if id != s.attempt => s.end(id, true),
             Step::DropPart => self.drop_part(&mut s)?,
             Step::Expire if s.client == Client::Failed && s.uploads.is_empty() => s.notes.clear(),
+            Step::Forget(id) if s.awaits_forget(id) => s.notes.retain(|note| note.id != id),
+            Step::LoseForget(id) if s.awaits_forget(id) => s.note(id)?.state = NoteState::Interrupted(Vec::new()),
+            Step::Collect => s.collect()?,
+            Step::ReuseInode => self.reuse_inode(&mut s)?,
             _ => return None,
         }
         s.stalled =
@@ -135,10 +159,16 @@ impl Model for ReplaceModel {
                 !s.stored.contains(&Block::Old) || s.stored.iter().all(|block| *block == Block::Old)
             }),
             Property::always("the name holds a whole file", |_, s: &ModelState| {
-                s.is_unguarded || s.stored == NEW || s.stored.contains(&Block::Old)
+                s.is_unguarded || s.has_new_file() || s.stored.contains(&Block::Old)
             }),
             Property::always("success means the new file", |_, s: &ModelState| {
-                s.is_unguarded || s.client != Client::Succeeded || s.stored == NEW
+                s.is_unguarded || s.client != Client::Succeeded || s.has_new_file()
+            }),
+            Property::always("an acknowledged file can be extended", |_, s: &ModelState| {
+                s.acknowledged != Some(s.stored_id) || s.last_note().is_none()
+            }),
+            Property::sometimes("a note outlives its acknowledged upload", |_, s: &ModelState| {
+                s.acknowledged.is_some() && s.notes.iter().any(|note| note.state != NoteState::Running)
             }),
             Property::always("a whole upload is never refused", |model: &Self, s: &ModelState| {
                 let next = matches!(s.client, Client::Told(_)).then(|| model.client(&mut s.clone())).flatten();

@@ -114,15 +114,18 @@ impl ReplaceModel {
             Uploader::FileZilla => self.listed(s, true),
         };
         let of_part = |id| if s.kept() == Some(size) { Shown::Part { id, length: size } } else { Shown::Stored(size) };
-        s.shown = s.notes.last().map(|note| of_part(note.id));
+        s.shown = s.last_note().map(|note| of_part(note.id));
         size
     }
 
     fn retry(&self, s: &mut ModelState, size: usize) -> Client {
         let seems_complete = size >= NEW.len();
-        let is_overtaken = (s.is_lagging || self.uploader == Uploader::Script) && s.notes.is_empty() && s.stored == NEW;
+        let is_unnoted = (s.last_note().is_none() && s.stored == NEW) || s.is_collected;
+        let is_overtaken = (s.is_lagging || self.uploader == Uploader::Script) && is_unnoted;
         let may_send_nothing = matches!(self.uploader, Uploader::Curl | Uploader::Ftp | Uploader::FileZilla);
-        s.is_unguarded |= is_overtaken || (s.is_lagging && seems_complete && may_send_nothing);
+        // A session remembers no size for a free name, so it misses a file that has come since (rule 11.11).
+        let has_come = s.is_collected && s.stored == NEW;
+        s.is_unguarded |= is_overtaken || has_come || (s.is_lagging && seems_complete && may_send_nothing);
         match self.uploader {
             Uploader::Putty | Uploader::Scp => self.resume(s, 0),
             Uploader::OpenSsh if seems_complete => Client::Failed,
@@ -160,13 +163,15 @@ impl ReplaceModel {
 
         match action {
             Action::Continue => {
-                let part = match s.notes.pop().map(|note| note.state) {
-                    Some(NoteState::Interrupted(part)) => part,
+                let part = match s.last_note().map(|note| &note.state) {
+                    Some(NoteState::Interrupted(part)) => part.clone(),
                     _ => Vec::new(),
                 };
                 let min_size = part.len() + 1;
                 self.begin(s, part, min_size);
             }
+            Action::NewDraft if offset >= NEW.len() => return Client::Succeeded,
+            Action::NewDraft => self.begin(s, Vec::new(), 0),
             Action::Overlay { .. } => self.begin_overlay(s),
             _ => {
                 (offset..NEW.len()).for_each(|block| self.write(&mut s.stored, block));
@@ -186,7 +191,7 @@ impl ReplaceModel {
             Variant::AppendsBlindly => self.uploader == Uploader::Script && s.kept() <= Some(0),
             _ => false,
         };
-        let (draft, content) = match (s.notes.last().filter(|_| !is_missed), s.kept()) {
+        let (draft, content) = match (s.last_note().filter(|_| !is_missed), s.kept()) {
             (None, _) => (Draft::None, Shown::Stored(s.stored.len())),
             (Some(_), None) => (Draft::Blocked, Shown::Stored(s.stored.len())),
             (Some(note), Some(length)) => (Draft::Cut(length as u64), Shown::Part { id: note.id, length }),
@@ -197,6 +202,7 @@ impl ReplaceModel {
             Some(shown) if shown == content || self.variant == Variant::IgnoresShownSize => LastSize::Fits,
             Some(_) => LastSize::OfOtherContent,
         };
-        NameState { stored: Some(s.stored.len() as u64), draft, last_size, uploads_in_place: false }
+        let stored = (!s.stored.is_empty()).then_some(s.stored.len() as u64);
+        NameState { stored, draft, last_size, uploads_in_place: false }
     }
 }

@@ -39,6 +39,7 @@ impl ReplaceModel {
         let (is_old, has_part) = (s.stored.contains(&Block::Old), s.kept() > Some(0));
         let told = |size, is_wrong| Reader::Told { size, is_wrong, was_old: is_old };
         Some(match (s.reader, self.downloader?) {
+            _ if s.is_collected && s.reader != Reader::Wrong => Reader::Stopped,
             (Reader::Starting, Downloader::Mirror) => match self.listed(s, false) {
                 0 => Reader::Wrong,
                 size => told(Some(size), false),

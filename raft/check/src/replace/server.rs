@@ -3,11 +3,27 @@
 use super::client::Client;
 use super::{Block, ModelState, ReplaceModel, Variant};
 
+/// The identity of a file. The default is the file that the name holds at the start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct FileId {
+    pub inode: usize,
+    /// Stands for the birth time.
+    is_reused: bool,
+}
+
+impl FileId {
+    pub const NONE: FileId = FileId { inode: usize::MAX, is_reused: false };
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Note {
     pub id: usize,
     pub length: usize,
     pub state: NoteState,
+    /// The file that the upload has found at the name.
+    over: FileId,
+    /// The note counts as ended while this file is stored.
+    pub draft: Option<FileId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -21,6 +37,7 @@ pub(super) enum NoteState {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Upload {
     pub id: usize,
+    file: FileId,
     pub staged: Vec<Block>,
     /// The size that CLOSE requires.
     pub min_size: usize,
@@ -39,9 +56,23 @@ pub(super) enum Phase {
 }
 
 impl ModelState {
+    /// Returns the last note that has not ended.
+    pub(super) fn last_note(&self) -> Option<&Note> {
+        self.notes.iter().rfind(|note| note.draft != Some(self.stored_id))
+    }
+
+    pub(super) fn awaits_forget(&self, id: usize) -> bool {
+        let is_running = self.notes.iter().any(|note| note.id == id && note.state == NoteState::Running);
+        is_running && self.uploads.iter().all(|upload| upload.id != id)
+    }
+
     /// Returns the kept length, if the last note is that of an interrupted or stalled upload.
     pub(super) fn kept(&self) -> Option<usize> {
-        let note = self.notes.last()?;
+        let note = self.last_note()?;
+        if !self.stored.is_empty() && note.over != self.stored_id {
+            return None;
+        }
+
         match note.state {
             NoteState::Interrupted(_) => Some(note.length),
             NoteState::Running if self.stalled == Some(note.id) => Some(0),
@@ -60,7 +91,7 @@ impl ModelState {
         self.uploads.iter_mut().find(|upload| upload.id == id)
     }
 
-    fn note(&mut self, id: usize) -> Option<&mut Note> {
+    pub(super) fn note(&mut self, id: usize) -> Option<&mut Note> {
         self.notes.iter_mut().find(|note| note.id == id)
     }
 
@@ -84,7 +115,7 @@ impl ReplaceModel {
 
     /// Returns the answer to FTP's SIZE.
     pub(super) fn size(&self, s: &ModelState) -> Option<usize> {
-        let is_true = s.notes.is_empty() || self.variant == Variant::GivesOldSize;
+        let is_true = s.last_note().is_none() || self.variant == Variant::GivesOldSize;
         s.kept().filter(|length| *length > 0).or(is_true.then_some(s.stored.len()))
     }
 
@@ -93,35 +124,52 @@ impl ReplaceModel {
         match self.variant {
             Variant::ListsKeptLengthForAll if !resumes => s.kept().unwrap_or(s.stored.len()),
             Variant::ListsOldSizeForAll => s.stored.len(),
-            _ if resumes && !s.notes.is_empty() => s.kept().unwrap_or(0),
+            _ if resumes && s.last_note().is_some() => s.kept().unwrap_or(0),
             _ => s.stored.len(),
         }
     }
 
+    pub(super) fn file_id(&self, inode: usize, is_reused: bool) -> FileId {
+        FileId { inode, is_reused: is_reused && self.variant != Variant::IgnoresBirthTime }
+    }
+
+    fn new_note(&self, s: &ModelState, id: usize, length: usize, file: FileId) -> Note {
+        let draft = s.has_identities.then_some(file);
+        Note { id, length, state: NoteState::Running, over: s.stored_id, draft }
+    }
+
     /// Begins the upload of the client's attempt. Its note takes the place of all earlier ones.
     pub(super) fn begin(&self, s: &mut ModelState, staged: Vec<Block>, min_size: usize) {
-        let (id, length) = (s.attempt, staged.len());
+        let id = s.attempt;
+        let length = staged.len();
         s.has_resumed = length > 0;
-        s.uploads.push(Upload { id, staged, min_size, phase: Phase::Staging, is_overlay: false });
+
+        // A part is continued in its own file.
+        let part = if s.has_resumed { s.last_note().and_then(|note| note.draft) } else { None };
+        let file = part.unwrap_or(self.file_id(id + 1, false));
+
+        s.uploads.push(Upload { id, file, staged, min_size, phase: Phase::Staging, is_overlay: false });
         if self.variant != Variant::NotesLate || length > 0 {
-            s.notes = vec![Note { id, length, state: NoteState::Running }];
+            s.notes = vec![self.new_note(s, id, length, file)];
         }
     }
 
     /// Begins an overlay. Its note stands beside earlier ones. It blocks a retry, because its client is gone by then.
     pub(super) fn begin_overlay(&self, s: &mut ModelState) {
         let id = s.attempt;
-        s.uploads.push(Upload { id, staged: Vec::new(), min_size: 0, phase: Phase::Staging, is_overlay: true });
+        let file = self.file_id(id + 1, false);
+        s.uploads.push(Upload { id, file, staged: Vec::new(), min_size: 0, phase: Phase::Staging, is_overlay: true });
         if self.variant != Variant::OverlaysWithoutNote {
-            s.notes.push(Note { id, length: 0, state: NoteState::Running });
+            s.notes.push(self.new_note(s, id, 0, file));
         }
     }
 
     pub(super) fn checkpoint(&self, s: &mut ModelState, id: usize) -> Option<()> {
         let upload = s.upload(id).filter(|upload| upload.phase == Phase::Staging && !upload.is_overlay)?;
         let length = upload.staged.iter().take_while(|block| **block != Block::Hole).count().saturating_sub(1);
+        let file = upload.file;
         if self.variant == Variant::NotesLate && s.notes.is_empty() {
-            s.notes.push(Note { id, length, state: NoteState::Running });
+            s.notes.push(self.new_note(s, id, length, file));
         }
         s.note(id).map(|note| note.length = note.length.max(length))
     }
@@ -143,11 +191,19 @@ impl ReplaceModel {
             Phase::Publishing => {
                 upload.phase = Phase::Published;
                 std::mem::swap(&mut s.stored, &mut upload.staged);
+                s.stored_id = upload.file;
             }
             Phase::Published => {
+                let file = upload.file;
                 s.uploads.retain(|upload| upload.id != id);
-                s.notes.clear();
-                s.client = if is_awaited { Client::Succeeded } else { s.client };
+
+                // CLOSE waits for the end of all notes, except one that has ended by itself.
+                let skips_wait = s.has_identities || self.variant == Variant::NeverWaitsForForget;
+                s.notes.retain(|note| note.id == id && skips_wait);
+                if is_awaited {
+                    s.client = Client::Succeeded;
+                    s.acknowledged = Some(file);
+                }
             }
         }
         Some(())
@@ -167,9 +223,9 @@ impl ReplaceModel {
 
     pub(super) fn drop_part(&self, s: &mut ModelState) -> Option<()> {
         s.notes.last().filter(|note| matches!(note.state, NoteState::Interrupted(_)))?;
-        let id = s.notes.pop()?.id;
+        let note = s.notes.pop()?;
         if self.variant != Variant::ForgetsWithPart {
-            s.notes.push(Note { id, length: 0, state: NoteState::Interrupted(Vec::new()) });
+            s.notes.push(Note { length: 0, state: NoteState::Interrupted(Vec::new()), ..note });
         }
         Some(())
     }

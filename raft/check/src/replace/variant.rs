@@ -13,6 +13,10 @@ pub enum Variant {
     EndsOthersBeforePublish,
     /// The note keeps its length while the new and the old file swap places.
     PublishesWithLength,
+    /// CLOSE does not wait for the end of a note that cannot name its draft.
+    NeverWaitsForForget,
+    /// A note names its draft by the inode number alone.
+    IgnoresBirthTime,
     /// OPEN resumes a part whose length is not the one that the client was given.
     IgnoresShownSize,
     /// A refusal waits for CLOSE.

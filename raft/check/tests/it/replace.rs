@@ -35,6 +35,8 @@ fn each_rule_of_resuming_is_needed() {
         (ForgetsBeforePublish, Lftp),
         (EndsOthersBeforePublish, Ftp),
         (PublishesWithLength, Lftp),
+        (NeverWaitsForForget, Lftp),
+        (IgnoresBirthTime, Lftp),
         (IgnoresShownSize, OpenSsh),
         (RefusesAtClose, Curl),
         (IgnoresFirstOffset, Curl),
