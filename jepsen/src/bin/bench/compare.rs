@@ -88,12 +88,11 @@ async fn start_servers(options: &Options, setting: Setting, key: &Key) -> Result
     }
 
     // SFTPGo runs as one node, so its fair rival is one node too.
-    if setting == Setting::Tmpfs && options.wants_peer("SFTPGo") {
+    if setting.has_peer("SFTPGo") && options.wants_peer("SFTPGo") {
         servers.push(Server::flotilla("Flotilla, one node", &binary, 1, setting, key).await?);
     }
 
-    let peers = PEERS.into_iter().filter(|name| setting == Setting::Tmpfs || *name == REFERENCE);
-    for name in peers.filter(|name| options.wants_peer(name)) {
+    for name in PEERS.into_iter().filter(|name| setting.has_peer(name) && options.wants_peer(name)) {
         match Server::peer(name, setting, key).await {
             Ok(peer) => servers.push(peer),
             Err(error) => println!("{name} is MISSING: {error:#}"),

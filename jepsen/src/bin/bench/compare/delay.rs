@@ -29,8 +29,8 @@ impl Relays {
 
     /// Returns the port through which a client reaches a server's `port` in this setting.
     pub async fn for_client(&mut self, setting: Setting, port: u16) -> Result<u16> {
-        match (setting, setting.round_trip_ms()) {
-            (Setting::DistantClient, Some(round_trip_ms)) => self.add(port, round_trip_ms).await,
+        match setting.round_trip_ms() {
+            Some(round_trip_ms) if setting.delays_client() => self.add(port, round_trip_ms).await,
             _ => Ok(port),
         }
     }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use flotilla_jepsen::launch::Site;
 
 use super::logins::Logins;
-use super::share;
 use super::transfer::{Transfer, Verb};
+use super::{REFERENCE, share};
 use crate::load::SMALL_FILE_BYTES;
 use crate::{Size, TMPFS, WHOLE};
 
@@ -17,11 +17,15 @@ pub struct Row {
     pub work: Work,
 }
 
-/// Where the servers run. Each setting gets new servers, and all but `Disk` keep their data on tmpfs.
+/// Where the servers run. Each setting gets new servers, and all but `Disk` and `Unsynced` keep their data on tmpfs.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Setting {
     Tmpfs,
     Disk,
+    /// Like `Disk`, but Flotilla syncs no file, as OpenSSH does.
+    Unsynced,
+    /// The client is as far away as most partners are.
+    NearClient,
     DistantClient,
     DistantNodes,
     /// The files are on a share.
@@ -46,7 +50,7 @@ pub enum Work {
 }
 
 pub fn all(size: &Size) -> Vec<Row> {
-    use Setting::{Disk, DistantClient, DistantNodes, Nfs, Share, Tmpfs};
+    use Setting::{Disk, DistantClient, DistantNodes, NearClient, Nfs, Share, Tmpfs, Unsynced};
     use Verb::{Get, Put, PutAndSync, Replace};
     let logins = |clients, stores| Work::Logins(Logins { clients, stores, is_lone: false });
     let files = |verb, sessions, count, bytes| Work::Transfer(Transfer { verb, sessions, count, bytes });
@@ -69,8 +73,10 @@ pub fn all(size: &Size) -> Vec<Row> {
         ("disk-logins", Disk, logins(8, false)),
         ("disk-up-1", Disk, small(Put, 1)),
         ("disk-up-8", Disk, small(Put, 8)),
+        ("disk-replace", Disk, small(Replace, 1)),
         ("disk-sync-1", Disk, small(PutAndSync, 1)),
         ("disk-sync-8", Disk, small(PutAndSync, 8)),
+        ("disk-unsynced", Unsynced, small(Put, 1)),
         ("share-up", Share, few(Put)),
         ("nfs-new", Nfs, requests("a new file")),
         ("nfs-replace", Nfs, requests("a replaced file")),
@@ -78,6 +84,9 @@ pub fn all(size: &Size) -> Vec<Row> {
         ("nfs-rename", Nfs, requests("an upload and its rename")),
         ("nfs-remove", Nfs, requests("a removal")),
         ("nfs-list", Nfs, Work::Counted { title: "a listing", unit: "waits in a row/name" }),
+        ("near-small-up", NearClient, few(Put)),
+        ("near-small-replace", NearClient, few(Replace)),
+        ("near-large-up", NearClient, large(Put)),
         ("delay-list", DistantClient, Work::Listing(size.listed_names)),
         ("delay-small-up", DistantClient, few(Put)),
         ("delay-small-down", DistantClient, few(Get)),
@@ -106,7 +115,7 @@ impl Row {
         match (self.setting, self.work) {
             (Setting::Share, _) => Some("requests to the share/file"),
             (Setting::Tmpfs, Work::Logins(_)) => Some("log entries/login"),
-            (_, Work::Transfer(Transfer { verb: Verb::Replace, .. })) => Some("log entries/file"),
+            (Setting::Tmpfs, Work::Transfer(Transfer { verb: Verb::Replace, .. })) => Some("log entries/file"),
             _ => None,
         }
     }
@@ -115,7 +124,19 @@ impl Row {
 impl Setting {
     /// Returns the folder in which the servers get theirs.
     pub fn parent(self) -> PathBuf {
-        if self == Setting::Disk { Site::default_parent() } else { TMPFS.into() }
+        if matches!(self, Setting::Disk | Setting::Unsynced) { Site::default_parent() } else { TMPFS.into() }
+    }
+
+    pub fn has_peer(self, name: &str) -> bool {
+        match self {
+            Setting::Tmpfs => true,
+            Setting::Disk | Setting::NearClient => [REFERENCE, "SFTPGo"].contains(&name),
+            _ => name == REFERENCE,
+        }
+    }
+
+    pub fn delays_client(self) -> bool {
+        matches!(self, Setting::NearClient | Setting::DistantClient)
     }
 
     pub async fn share(self) -> anyhow::Result<Option<share::Share>> {
@@ -124,7 +145,8 @@ impl Setting {
 
     pub fn round_trip_ms(self) -> Option<u64> {
         match self {
-            Setting::Tmpfs | Setting::Disk | Setting::Share | Setting::Nfs => None,
+            Setting::Tmpfs | Setting::Disk | Setting::Unsynced | Setting::Share | Setting::Nfs => None,
+            Setting::NearClient => Some(20),
             Setting::DistantClient => Some(50),
             Setting::DistantNodes => Some(2),
         }
@@ -134,6 +156,8 @@ impl Setting {
         match self {
             Setting::Tmpfs => "",
             Setting::Disk => ", on disk",
+            Setting::Unsynced => ", on disk, with `durability = \"none\"`",
+            Setting::NearClient => ", 20 ms away",
             Setting::DistantClient => ", 50 ms away",
             Setting::DistantNodes => ", nodes 2 ms apart",
             Setting::Share => ", on sshfs 1 ms away",

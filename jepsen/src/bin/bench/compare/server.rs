@@ -21,6 +21,7 @@ use crate::peer::Peer;
 use crate::usage::{cpu_seconds, largest_mib, thread_cpu_seconds};
 
 const USER: &str = "bench";
+const ARCHIVE_THREAD: &str = "flotilla-arch";
 /// The time for which CPU time still counts after the work, while sessions are closed and events are replicated.
 const SETTLE: Duration = Duration::from_millis(500);
 
@@ -51,6 +52,9 @@ impl Server {
                 let relay = relays.add(port(ports.offset, Plane::Peers, node), round_trip_ms).await?;
                 routes += &format!("peers.routes.{node} = '127.0.0.1:{relay}'\n");
             }
+        }
+        if setting == Setting::Unsynced {
+            routes += "sftp.durability = 'none'\n";
         }
         let plan = Lab::plan(nodes).binary(binary).under(&setting.parent()).on(ports, Vec::new());
         let share = setting.share().await?;
@@ -99,16 +103,22 @@ impl Server {
         // No server shall pay for writing back the files of another.
         rustix::fs::syncfs(std::fs::File::open(self.setting.parent())?)?;
         let count_before = self.count().await?;
-        let (cpu_before, started) = (self.cpu_seconds()?, Instant::now());
+        let cpu_before = self.cpu_seconds()?;
+        let started = Instant::now();
         let units = work.await?;
         let value = units / started.elapsed().as_secs_f64();
         tokio::time::sleep(SETTLE).await;
-        let cpu_ms = (self.cpu_seconds()? - cpu_before) * 1e3 / units;
+
+        let times = self.cpu_seconds()?.into_iter().zip(cpu_before);
+        let by_node = Vec::from_iter(times.map(|(after, before)| (after - before) * 1e3 / units));
+
         // With delay, the CPU time would mostly be that of waiting.
+        let has_cpu_time = matches!(self.setting, Setting::Tmpfs | Setting::Disk | Setting::Unsynced);
         Ok(Sample {
             value,
             units,
-            cpu_ms: matches!(self.setting, Setting::Tmpfs | Setting::Disk).then_some(cpu_ms),
+            cpu_ms: has_cpu_time.then(|| by_node.iter().sum()),
+            busiest_cpu_ms: by_node.iter().copied().reduce(f64::max),
             count: self.count().await?.zip(count_before).map(|(after, before)| (after - before) / units),
             note: String::new(),
         })
@@ -139,19 +149,21 @@ impl Server {
         Ok(Some(leader.metric("flotilla_raft_entries_total", "").await? - renewals))
     }
 
-    fn cpu_seconds(&self) -> Result<f64> {
+    /// Returns the CPU time of each node, without that of its archive.
+    fn cpu_seconds(&self) -> Result<Vec<f64>> {
+        let of_node = |pid| cpu_seconds(pid) - thread_cpu_seconds(pid, ARCHIVE_THREAD);
         let times = match &self.program {
-            Program::Flotilla { lab, .. } => lab.pids().into_iter().map(cpu_seconds).collect(),
+            Program::Flotilla { lab, .. } => lab.pids().into_iter().map(of_node).collect(),
             Program::Peer { peer, .. } => vec![cpu_seconds(peer.pid())],
         };
         ensure!(!times.contains(&0.0), "a node has ended");
-        Ok(times.iter().sum::<f64>() - self.archive_cpu_seconds())
+        Ok(times)
     }
 
     /// Returns the CPU time of the threads that write the nodes' archives.
     pub fn archive_cpu_seconds(&self) -> f64 {
         let Program::Flotilla { lab, .. } = &self.program else { return 0.0 };
-        lab.pids().into_iter().map(|pid| thread_cpu_seconds(pid, "flotilla-arch")).sum()
+        lab.pids().into_iter().map(|pid| thread_cpu_seconds(pid, ARCHIVE_THREAD)).sum()
     }
 
     /// Returns a row of `smaps_rollup` for the largest process. An idle peer has only one.

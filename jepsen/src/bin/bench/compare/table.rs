@@ -20,6 +20,8 @@ pub struct Sample {
     pub units: f64,
     /// The server's CPU time for each unit of work.
     pub cpu_ms: Option<f64>,
+    /// The part of that time that one node has used. It bounds the rate of nodes on separate machines.
+    pub busiest_cpu_ms: Option<f64>,
     /// The log entries, or the requests to a share, for each unit of work.
     pub count: Option<f64>,
     /// Details that are printed, but stay out of the table.
@@ -56,6 +58,10 @@ impl Table {
         self.lines.push((format!("{} | {unit}", row.title), cells(&outcomes, |sample| Some(sample.value))));
         if outcomes.iter().flat_map(|(_, outcome)| outcome).flatten().any(|sample| sample.cpu_ms.is_some()) {
             self.lines.push((format!("| {cpu_unit}"), cells(&outcomes, |sample| sample.cpu_ms)));
+        }
+        if row.name == "logins-8" {
+            let head = format!("| {cpu_unit} on the busiest node");
+            self.lines.push((head, cells(&outcomes, |sample| sample.busiest_cpu_ms)));
         }
         if let Some(unit) = row.count_unit() {
             self.lines.push((format!("| {unit}"), cells(&outcomes, |sample| sample.count)));

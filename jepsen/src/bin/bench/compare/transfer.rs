@@ -12,7 +12,6 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::delay::Relays;
-use super::rows::Setting;
 use super::server::Server;
 use super::table::Sample;
 use crate::TMPFS;
@@ -147,7 +146,7 @@ fn put(verb: &str, source: &Path, folder: &str) -> String {
 pub async fn connect(server: &Server, port: u16) -> Result<Child> {
     let mut command = Command::new("sftp");
     command.args(["-F", "none", "-b", "-", "-P", &port.to_string(), "-i"]).arg(server.key.file()).args(SSH_OPTIONS);
-    command.args((server.setting != Setting::DistantClient).then_some("-oCiphers=aes128-gcm@openssh.com"));
+    command.args((!server.setting.delays_client()).then_some("-oCiphers=aes128-gcm@openssh.com"));
     command.arg(format!("{}@127.0.0.1", server.user)).kill_on_drop(true);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut sftp = command.spawn().context("OpenSSH's sftp is needed: make test-needs installs it")?;
