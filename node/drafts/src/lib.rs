@@ -1,7 +1,7 @@
 //! Decides what an OPEN does, as a pure function (protocol rule 11.5). Sessions and the model both call it.
 //!
-//! Earlier requests reach [`decide`] only as a [`LastSize`]. They can refuse an OPEN, and never choose which bytes it
-//! continues.
+//! Earlier requests reach [`decide`] only as a [`LastSize`]. They never choose which bytes an OPEN continues, only
+//! whether it may.
 
 #[cfg(test)]
 mod tests;
@@ -59,6 +59,8 @@ pub enum Start {
     At(u64),
     /// The length that the client expects the file to have, as in FTP's REST.
     Length(u64),
+    /// The client appends, and cannot ask for the size any more, as after FTP's APPE.
+    End,
     /// The client closes the file without a change.
     Never,
 }
@@ -104,7 +106,10 @@ pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Ref
     }
 
     if has_wrong_size && !flags.truncate {
-        let action = name.stored.and_then(|_| start_again(flags, start, true));
+        let action = match name.stored {
+            Some(_) => start_again(flags, start, true),
+            None => start_anew(flags, start, has_kept_bytes),
+        };
         return action.ok_or(Refusal::WrongSize);
     }
 
@@ -120,7 +125,7 @@ pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Ref
     match name.draft {
         Draft::Unknown if may_resume(flags, name, start) => Err(Refusal::MustStartAgain),
         Draft::None | Draft::Unknown => change_stored(flags, name, start),
-        Draft::Cut(kept) => continue_draft(flags, kept, name.last_size, start),
+        Draft::Cut(kept) => continue_draft(flags, name, kept, start),
         Draft::Blocked => start_again(flags, start, false).ok_or(Refusal::MustStartAgain),
     }
 }
@@ -144,7 +149,7 @@ fn may_resume(flags: Flags, name: NameState, start: Start) -> bool {
         // A database writes anywhere in its file.
         Start::At(offset) if flags.read => Some(offset) >= name.stored,
         Start::At(offset) => offset > 0,
-        Start::Unknown | Start::Never => false,
+        Start::Unknown | Start::End | Start::Never => false,
     }
 }
 
@@ -160,7 +165,7 @@ fn change_stored(flags: Flags, name: NameState, start: Start) -> Result<Action, 
     }
 }
 
-fn continue_draft(flags: Flags, kept: u64, last_size: LastSize, start: Start) -> Result<Action, Refusal> {
+fn continue_draft(flags: Flags, name: NameState, kept: u64, start: Start) -> Result<Action, Refusal> {
     check_length(flags, start, kept)?;
 
     // A part is never the whole file, so it cannot be published as it is.
@@ -168,13 +173,24 @@ fn continue_draft(flags: Flags, kept: u64, last_size: LastSize, start: Start) ->
         return Err(Refusal::MustStartAgain);
     }
 
+    if name.last_size == LastSize::Fits || matches!(start, Start::Length(1..)) {
+        return Ok(Action::Continue);
+    }
+
     // A client that has not learnt the kept length may have the old file in mind.
-    let knows_length = last_size == LastSize::Fits || matches!(start, Start::Length(1..));
-    let leaves_gap = matches!(start, Start::At(offset) if offset > kept);
-    if !knows_length && (flags.append || flags.read || leaves_gap) {
+    if name.stored.is_some() && (flags.append || flags.read) {
         return Err(Refusal::MustStartAgain);
     }
-    Ok(Action::Continue)
+
+    match start {
+        // The client may still ask the handle for the size.
+        Start::Unknown => Ok(Action::Continue),
+        _ if flags.append => Err(Refusal::MustStartAgain),
+        // The whole file may be shorter than the part.
+        Start::At(0) if name.stored.is_none() => Ok(Action::NewDraft),
+        Start::At(offset) if offset > kept => Err(Refusal::MustStartAgain),
+        _ => Ok(Action::Continue),
+    }
 }
 
 /// Allows only an overlay. Until its first change, the handle shows the stored file.
@@ -182,6 +198,16 @@ fn start_again(flags: Flags, start: Start, must_cover: bool) -> Option<Action> {
     match start {
         Start::Unknown if may_overlay(flags) => Some(Action::Edit),
         Start::At(0) if may_overlay(flags) => Some(Action::Overlay { must_cover }),
+        _ => None,
+    }
+}
+
+/// Allows only a whole file, where none is stored. A part stays until the first change, for a client that asks again.
+fn start_anew(flags: Flags, start: Start, has_part: bool) -> Option<Action> {
+    match start {
+        _ if !flags.create || flags.append => None,
+        Start::Unknown if has_part => Some(Action::Continue),
+        Start::Unknown | Start::At(0) => Some(Action::NewDraft),
         _ => None,
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 fn all_inputs() -> Vec<(Flags, NameState, Start)> {
-    let mut starts = vec![Start::Unknown, Start::Never];
+    let mut starts = vec![Start::Unknown, Start::End, Start::Never];
     for offset in [0, 4, 9] {
         starts.extend([Start::At(offset), Start::Length(offset)]);
     }
@@ -23,12 +23,13 @@ fn all_inputs() -> Vec<(Flags, NameState, Start)> {
 }
 
 #[test]
-fn a_missing_size_can_only_refuse() {
+fn a_missing_size_can_only_refuse_or_start_anew() {
     for (flags, name, start) in all_inputs() {
         let without_size = decide(flags, name, start);
         let with_size = decide(flags, NameState { last_size: LastSize::Fits, ..name }, start);
 
-        assert!(without_size.is_err() || without_size == with_size, "{flags:?} {name:?} {start:?}");
+        let starts_anew = without_size == Ok(Action::NewDraft) && start == Start::At(0);
+        assert!(without_size.is_err() || starts_anew || without_size == with_size, "{flags:?} {name:?} {start:?}");
     }
 }
 
@@ -38,8 +39,9 @@ fn no_earlier_byte_is_used_after_a_wrong_size() {
         let name = NameState { last_size: LastSize::OfOtherContent, ..name };
         match decide(flags, name, start) {
             Err(_) | Ok(Action::Create | Action::Overlay { must_cover: true }) => {}
-            Ok(Action::NewDraft) => assert!(flags.truncate),
-            Ok(Action::Edit) => assert!(start == Start::Unknown && depends_on_start(flags, name)),
+            Ok(Action::NewDraft) if flags.truncate => {}
+            Ok(Action::NewDraft) => assert!(name.stored.is_none() && matches!(start, Start::Unknown | Start::At(0))),
+            Ok(Action::Edit | Action::Continue) => assert!(start == Start::Unknown && depends_on_start(flags, name)),
             other => panic!("{flags:?} {name:?} {start:?} gives {other:?}"),
         }
     }
@@ -70,6 +72,19 @@ fn a_whole_upload_is_never_refused() {
             let flags = Flags { write: true, create: true, truncate, ..Flags::default() };
 
             assert!(decide(flags, name, Start::Unknown).and(decide(flags, name, Start::At(0))).is_ok(), "{name:?}");
+        }
+    }
+}
+
+#[test]
+fn a_whole_upload_to_a_free_name_meets_no_byte_of_an_earlier_attempt() {
+    for (flags, name, _) in all_inputs() {
+        let flags = Flags { write: true, create: true, read: flags.read, ..Flags::default() };
+        for last_size in [LastSize::None, LastSize::OfOtherContent] {
+            let name = NameState { stored: None, last_size, ..name };
+
+            assert!(decide(flags, name, Start::Unknown).is_ok(), "{flags:?} {name:?}");
+            assert_eq!(decide(flags, name, Start::At(0)), Ok(Action::NewDraft), "{flags:?} {name:?}");
         }
     }
 }

@@ -36,6 +36,6 @@ pub use login_monitor::{LoginMonitor, RefusalCause, RefusalReason};
 pub use session::bandwidth::{Bandwidth, SharedRate};
 pub use session::services::{CoreConfig, StoragePaths};
 pub use session::verb::UploadPlan;
-pub use session::{ChannelRefused, RequestSource, Session};
+pub use session::{ChannelId, ChannelRefused, RequestSource, Session};
 pub use storages::own::UserStorageFactory;
 pub use storages::{HomeStorage, StorageStatus, Storages};

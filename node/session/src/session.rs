@@ -5,6 +5,7 @@
 
 pub(crate) mod bandwidth;
 mod channel;
+mod channel_id;
 mod end;
 pub(crate) mod file;
 mod host_keys;
@@ -36,6 +37,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use channel::ChannelRefused;
+pub use channel_id::ChannelId;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use log::credited_inode;
 pub use request_source::RequestSource;
@@ -81,6 +83,8 @@ pub struct Session {
     /// A lock that each CLOSE of an upload holds for reading. An ending session takes it for writing, to wait for those
     /// CLOSEs.
     pub(crate) publishing: tokio::sync::RwLock<()>,
+    /// A lock that each removal of an ended note holds for reading. Apply refuses those of a closed session.
+    forgetting: Arc<tokio::sync::RwLock<()>>,
     next_handle: AtomicU64,
     /// The position in the journal of the session's last file event.
     last_event: AtomicU64,
@@ -145,6 +149,7 @@ impl Session {
             open_files: Mutex::default(),
 
             publishing: Default::default(),
+            forgetting: Arc::default(),
             next_handle: AtomicU64::new(0),
             last_event: AtomicU64::new(0),
             bytes_uploaded: AtomicU64::new(0),

@@ -119,6 +119,8 @@ pub struct Config {
     pub links_come_first: bool,
     /// Whether the client is known to take larger NAME replies than the specification asks for.
     pub large_listings: bool,
+    /// Whether the channel must not see the unfinished uploads of its connection's other channels.
+    pub is_own_job: bool,
     /// Whether RENAME is served as posix-rename, which replaces a file. The SFTP specification forbids that.
     pub rename_replaces: bool,
 }
@@ -138,6 +140,7 @@ impl Default for Config {
             finish_limit: Duration::from_secs(10),
             links_come_first: false,
             large_listings: false,
+            is_own_job: false,
             rename_replaces: false,
         }
     }

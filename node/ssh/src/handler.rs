@@ -255,7 +255,7 @@ impl russh::server::Handler for Handler {
 
     async fn shell_request(&mut self, channel: ChannelId, session: &mut Session) -> Result<(), HandlerError> {
         let span = self.span();
-        span.in_scope(|| self.refuse_command(channel, session))
+        span.in_scope(|| self.refuse_command(channel, b"", session))
     }
 
     async fn exec_request(

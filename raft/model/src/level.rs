@@ -171,3 +171,5 @@ pub const REMOVES_LEARNERS: u32 = 16;
 pub const JOIN_SECRETS: u32 = 16;
 /// People log in through an identity provider. Tokens record their person, and users have bindings.
 pub const SIGN_ON_LOGINS: u32 = 16;
+/// A replacement's note names its draft, and has ended once that draft is the stored file (`UploadOrigin::Replacing`).
+pub const SELF_ENDING_NOTES: u32 = 16;

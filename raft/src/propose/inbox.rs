@@ -1,11 +1,11 @@
 //! The receiving end of a queue of commands. It hands them out in batches, in their order.
 //!
 //! A commit costs far more than a command. So while logins follow each other closely, the commands that end sessions
-//! wait for the next login's batch (protocol rule 2.6).
+//! wait for the next login's batch (protocol rule 2.6). The end of a replacement's note waits for the next file's note.
 
 use std::collections::VecDeque;
 
-use flotilla_model::command::{AccountCommand, FilesCommand};
+use flotilla_model::command::{AccountCommand, FilesCommand, NoteStep, UploadCommand, VisitStep};
 use flotilla_model::{Command, State, Username};
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, timeout_at};
@@ -14,6 +14,8 @@ use tokio::time::{Duration, Instant, timeout_at};
 const LOGIN_GAP: Duration = Duration::from_millis(50);
 /// How long the settlement and the events of a session's end wait for each other.
 const END_GAP: Duration = Duration::from_millis(1);
+/// How long a command that nobody awaits waits for another. A client at 20 ms opens its next file within that time.
+const IDLE_GAP: Duration = Duration::from_millis(50);
 /// The number of waiting commands, or of file events in one command, that is worth a commit of its own.
 const WORTH_A_COMMIT: usize = 32;
 
@@ -24,6 +26,8 @@ pub enum Urgency {
     AtOnce,
     /// The command may wait for an expected login.
     Later,
+    /// Nobody awaits the command, so it waits for any other.
+    Idle,
 }
 
 impl Urgency {
@@ -42,6 +46,9 @@ impl Urgency {
                 Urgency::Later
             }
             Command::Account(AccountCommand::Settle(_)) => Urgency::Later,
+            Command::Account(
+                AccountCommand::Upload { command, .. } | AccountCommand::Visit { step: VisitStep::Upload(command), .. },
+            ) if matches!(command, UploadCommand::Note { step: NoteStep::ForgetEnded, .. }) => Urgency::Idle,
             Command::Files(FilesCommand::Record { reports, .. })
                 if !strict_history && reports.len() < WORTH_A_COMMIT =>
             {
@@ -70,10 +77,14 @@ impl<T> Inbox<T> {
         if self.ahead.is_empty() {
             self.ahead.push_back(self.queue.recv().await?);
         }
-        let until = self.expects_login_until.max(Instant::now() + END_GAP);
-        while self.may_wait()
-            && let Ok(Some(next)) = timeout_at(until, self.queue.recv()).await
-        {
+
+        let mut until = Instant::now() + IDLE_GAP;
+        while self.may_wait() {
+            if self.ahead.iter().any(|(urgency, _)| *urgency == Urgency::Later) {
+                until = until.min(self.expects_login_until.max(Instant::now() + END_GAP));
+            }
+
+            let Ok(Some(next)) = timeout_at(until, self.queue.recv()).await else { break };
             self.ahead.push_back(next);
         }
         self.next_if(|_| true)
@@ -85,7 +96,8 @@ impl<T> Inbox<T> {
     }
 
     fn may_wait(&self) -> bool {
-        self.ahead.len() < WORTH_A_COMMIT && self.ahead.iter().all(|(urgency, _)| *urgency == Urgency::Later)
+        self.ahead.len() < WORTH_A_COMMIT
+            && self.ahead.iter().all(|(urgency, _)| matches!(urgency, Urgency::Later | Urgency::Idle))
     }
 
     pub fn next_if(&mut self, fits: impl FnOnce(&T) -> bool) -> Option<T> {
@@ -109,7 +121,7 @@ mod tests {
     use flotilla_model::{Amount, BatchId, Epoch, NodeId, Root, StorageName, UserSpec};
     use futures::FutureExt;
 
-    use super::Urgency::{AtOnce, Later, Login};
+    use super::Urgency::{AtOnce, Idle, Later, Login};
     use super::*;
 
     fn inbox() -> (impl Fn(Urgency, usize), Inbox<usize>) {
@@ -173,6 +185,21 @@ mod tests {
         send(Later, 6);
         assert_eq!(inbox.first().await, Some(6));
         assert_eq!(login.elapsed(), LOGIN_GAP);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_command_goes_with_the_next_one_and_delays_none() {
+        let (send, mut inbox) = inbox();
+        for (next, wait) in [(Idle, IDLE_GAP), (Later, END_GAP), (AtOnce, Duration::ZERO)] {
+            let sent = Instant::now();
+            send(Idle, 0);
+            assert!(due(&mut inbox).is_empty());
+            send(next, 1);
+
+            let first = inbox.first().await.expect("an item");
+            assert_eq!(inbox.batch(first, |_| true), [0, 1]);
+            assert_eq!(sent.elapsed(), wait);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -43,7 +43,8 @@ impl Session {
         self.log_end(reason);
         // The session is closed only after its events, so the history knows whose events a crash may have lost.
         self.return_shares().await;
-        tokio::join!(self.flush_events(), futures::future::join_all(mounts.iter().map(Mount::leave_account)));
+        let leaving = futures::future::join_all(mounts.iter().map(Mount::leave_account));
+        let _ = tokio::join!(self.flush_events(), leaving, self.forgetting.write());
         metrics::gauge!("flotilla_sessions").decrement(1.0);
     }
 

@@ -42,8 +42,8 @@ pub(crate) use side_names::{claim_mark, is_jobs_side_name, pending_files_at};
 use crate::files::path::VPath;
 use crate::ledger::AccountHandle;
 use crate::rules::UploadPlace;
-use crate::session::Session;
 use crate::session::services::{CoreConfig, Services};
+use crate::session::{ChannelId, Session};
 use crate::storages::StorageState;
 
 /// The default mode of a new folder. The backend's umask applies.
@@ -53,6 +53,8 @@ pub(crate) const NEW_FOLDER_MODE: u32 = 0o777;
 #[derive(Clone)]
 pub(crate) struct Mount {
     pub session: Arc<Session>,
+    /// The channel of the request that has resolved this mount. It decides which unfinished uploads are seen.
+    pub channel: ChannelId,
     state: Arc<MountState>,
 }
 

@@ -7,6 +7,7 @@
 //! This module may call only `mount`.
 
 mod current_notes;
+mod ended_notes;
 mod kept;
 mod lifetime;
 mod lost_notes;
@@ -15,7 +16,10 @@ mod notes;
 mod overtaken;
 mod shown;
 
+use std::collections::VecDeque;
 use std::sync::atomic::AtomicBool;
+
+use parking_lot::Mutex;
 
 pub(crate) use name_state::Found;
 pub(crate) use notes::{replaced_file, target_of};
@@ -34,15 +38,15 @@ impl Mount {
 }
 
 impl Resumes<'_> {
-    fn shown_sizes(&self) -> &shown::ShownSizes {
-        &self.mount.resume.shown_sizes
+    fn shown_sizes(&self) -> shown::ShownSizes<'_> {
+        shown::ShownSizes { of_session: &self.mount.resume.shown_sizes, channel: self.mount.channel }
     }
 }
 
 /// What a session remembers, in one mount, of the sizes that its client may resume from.
 #[derive(Default)]
 pub(crate) struct PerMount {
-    shown_sizes: shown::ShownSizes,
+    shown_sizes: Mutex<VecDeque<shown::Entry>>,
     /// Whether the client has got the size of any file, by a stat or a listing.
     has_shown_size: AtomicBool,
 }

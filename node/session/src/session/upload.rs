@@ -14,29 +14,32 @@ mod opened;
 mod quota;
 mod replaced_root;
 pub(crate) mod stage;
+mod turn;
 pub(crate) mod version;
 mod written;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-pub(crate) use append_queue::AppendTurn;
+pub(crate) use append_queue::{AppendTurn, Told, outdated_size};
 pub(crate) use draft::{IfTaken, NO_EDITS, PublishGuard, Upload};
 pub(crate) use handle::UploadHandle;
 pub(crate) use opened::Opened;
 pub(crate) use quota::{PublishTarget, UploadQuota};
+pub(crate) use turn::Turn;
 
-use crate::VPath;
+use crate::{ChannelId, VPath};
 
 /// The uploads of a session in one mount.
 #[derive(Default)]
 pub(crate) struct PerMount {
-    /// The session's unpublished uploads, which are looked up by parent inode and name.
-    unpublished: Mutex<Vec<Arc<Upload>>>,
+    /// The session's unpublished uploads, with the channels that see them.
+    unpublished: Mutex<Vec<(ChannelId, Arc<Upload>)>>,
     checkpoint_timer: draft::CheckpointTimer,
     /// Held while a file is copied for its jobs before an edit.
     keeping: tokio::sync::Mutex<()>,
-    /// The path and the size of the session's last STAT, for an append that must wait.
-    last_stat: Mutex<Option<(VPath, u64)>>,
+    /// The path and the answer of each channel's last STAT, newest first.
+    last_stats: Mutex<VecDeque<(ChannelId, VPath, Told)>>,
 }

@@ -29,11 +29,12 @@ impl Job {
     pub async fn run(mut self) {
         let (Some(work), Some(id)) = (self.work.take(), self.ticket.as_ref().map(|ticket| ticket.id)) else { return };
         let files = self.shared.files.as_ref();
+        let channel = self.shared.channel;
         let outcome = match work {
             Work::Path(work) if work.opens() && self.is_out_of_handles() => FileError::TooManyHandles.into(),
-            Work::Path(work) => work.run(id, files).await,
+            Work::Path(work) => channel.scope(work.run(id, files)).await,
             Work::Handle { target, path, work } => {
-                let outcome = work.run(id, files, &target, &path).await;
+                let outcome = channel.scope(work.run(id, files, &target, &path)).await;
                 if matches!(outcome, Outcome::Closed(_)) {
                     self.drop_handle(target).await;
                 }

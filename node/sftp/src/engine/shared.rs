@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use flotilla_session::{Files, OpenFile};
+use flotilla_session::{ChannelId, Files, OpenFile};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     runtime::Handle as Runtime,
@@ -19,6 +19,7 @@ use super::{
 
 pub(super) struct EngineCore {
     pub files: Arc<dyn Files>,
+    pub channel: ChannelId,
     pub out: Arc<dyn ReplySink>,
     pub config: Config,
     state: Mutex<State>,
@@ -136,6 +137,7 @@ impl EngineCore {
         state.schedule.start = files.start_path().to_vec();
         Self {
             files,
+            channel: ChannelId::unique(config.is_own_job),
             out,
             config,
             state: Mutex::new(state),

@@ -32,7 +32,7 @@ impl Handler {
         let (Some(command), Some(files), Some(ChannelStage::Open(outlet))) =
             (command, self.login.session(), self.channels.stages.get(&id))
         else {
-            return self.refuse_command(id, session);
+            return self.refuse_command(id, line, session);
         };
         let (files, outlet, gone) = (Arc::clone(files), Arc::clone(outlet), CancellationToken::new());
         let ((fed, input), (output, printed)) = (duplex(PIPE), duplex(PIPE));
@@ -42,9 +42,11 @@ impl Handler {
             ChannelStage::Running(RunningCommand { input: Some(fed), outlet: Arc::clone(&outlet), _guards }),
         );
         session.channel_success(id)?;
+        let channel = flotilla_session::ChannelId::unique(super::subsystem::shares_connections(session.remote_sshid()));
         let streams = Streams { input: BufReader::new(input), output, gone };
         let served = async move {
-            let (outcome, ()) = tokio::join!(command.run(files, streams), forward(printed, &outlet));
+            let running = channel.scope(command.run(files, streams));
+            let (outcome, ()) = tokio::join!(running, forward(printed, &outlet));
             let status = u32::from(outcome.is_err());
             if let Some(text) = outcome.err().filter(|text| !text.is_empty()) {
                 outlet.send_stderr(text).await;

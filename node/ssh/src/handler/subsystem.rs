@@ -54,6 +54,11 @@ pub(super) fn buffer_early(early: &mut Vec<u8>, data: &[u8]) -> bool {
     fits
 }
 
+/// Returns whether a client runs separate jobs on the channels of one connection.
+pub(super) fn shares_connections(client_version: &[u8]) -> bool {
+    client_version.starts_with(b"SSH-2.0-OpenSSH")
+}
+
 impl Handler {
     pub(super) fn start_subsystem(
         &mut self,
@@ -73,6 +78,7 @@ impl Handler {
         let mut config = self.peer.shared.config.engine.clone();
         config.links_come_first = links::come_first(session.remote_sshid());
         config.large_listings = listings::may_be_large(session.remote_sshid());
+        config.is_own_job = shares_connections(session.remote_sshid());
         let stage = begin(id, files, handle, outlet, config, session)?;
         self.channels.stages.insert(id, stage);
         Ok(())

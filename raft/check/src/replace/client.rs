@@ -123,7 +123,7 @@ impl ReplaceModel {
         let is_unnoted = (s.last_note().is_none() && s.stored == NEW) || s.is_collected;
         let is_overtaken = (s.is_lagging || self.uploader == Uploader::Script) && is_unnoted;
         let may_send_nothing = matches!(self.uploader, Uploader::Curl | Uploader::Ftp | Uploader::FileZilla);
-        // A session remembers no size for a free name, so it misses a file that has come since (rule 11.11).
+        // Rule 11.11 allows a wrong result here: a client that was told of a free name appends to a later file.
         let has_come = s.is_collected && s.stored == NEW;
         s.is_unguarded |= is_overtaken || has_come || (s.is_lagging && seems_complete && may_send_nothing);
         match self.uploader {

@@ -7,7 +7,7 @@ use super::{Block, ModelState, ReplaceModel, Variant};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct FileId {
     pub inode: usize,
-    /// Stands for the birth time.
+    /// Tells a later file with this inode number from the first, as a birth time does.
     is_reused: bool,
 }
 
@@ -144,7 +144,7 @@ impl ReplaceModel {
         let length = staged.len();
         s.has_resumed = length > 0;
 
-        // A part is continued in its own file.
+        // A resume keeps the part's inode, so its publication ends the note that names that inode.
         let part = if s.has_resumed { s.last_note().and_then(|note| note.draft) } else { None };
         let file = part.unwrap_or(self.file_id(id + 1, false));
 

@@ -44,6 +44,8 @@ pub enum NoteStep {
         keep_ms: Option<u64>,
         origin: crate::UploadOrigin,
     },
+    /// Like `Forget`, for a note that has ended by itself. No client waits for it.
+    ForgetEnded,
 }
 
 /// A step in borrowing the quota of the file that an upload replaces.

@@ -53,6 +53,11 @@ pub enum UploadOrigin {
     Over(ReplacedFile),
     /// The note has no draft. It holds a place among the appends to its name (protocol rule 13.6).
     AppendQueue,
+    /// Like `Over`. The note counts as ended while its `draft` is the stored file (protocol rule 11.7).
+    Replacing {
+        old: ReplacedFile,
+        draft: CreditedInode,
+    },
 }
 
 /// The file that had an upload's name. Its size and time reveal an edit, or a new file with a reused inode number.
@@ -129,7 +134,15 @@ impl NotedUpload {
         match self.origin {
             UploadOrigin::Unknown | UploadOrigin::Tagged(_) | UploadOrigin::AppendQueue => false,
             UploadOrigin::FreeName => true,
-            UploadOrigin::Over(old) => old != stored,
+            UploadOrigin::Over(old) | UploadOrigin::Replacing { old, .. } => old != stored,
+        }
+    }
+
+    /// Returns the file by which the note ends, once it has the name.
+    pub fn draft(&self) -> Option<CreditedInode> {
+        match self.origin {
+            UploadOrigin::Replacing { draft, .. } => Some(draft),
+            _ => None,
         }
     }
 

@@ -7,6 +7,7 @@ mod access;
 mod accounts;
 mod automations;
 mod clients;
+mod ended_notes;
 mod full_history;
 mod hashes;
 mod membership;

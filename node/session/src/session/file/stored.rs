@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::ledger::open_inodes::{InodeHandle, OpenInode};
+use crate::session::ChannelId;
 use crate::session::mount::{Change, Mount, ReadOnly};
 use growth::Growth;
 use synced::Synced;
@@ -30,6 +31,7 @@ pub(crate) enum Position {
 
 pub(crate) struct StoredFile {
     pub file: ReadOnly<dyn File>,
+    pub channel: ChannelId,
     /// The file's path, unless another session has renamed it.
     path: Mutex<VPath>,
     /// Whether the file holds an upload whose event is still to come, as after `fsync` or an exclusive creation.
@@ -55,6 +57,7 @@ impl StoredFile {
     ) -> Arc<Self> {
         let stored = Arc::new(StoredFile {
             file,
+            channel: mount.channel,
             path: Mutex::new(path),
             is_unreported: AtomicBool::new(false),
             was_draft: AtomicBool::new(false),

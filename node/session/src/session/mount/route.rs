@@ -5,20 +5,24 @@ use std::sync::Arc;
 use flotilla_model::User;
 
 use super::folder::OPEN_TIMEOUT;
-use super::{Mount, open_folder_root, open_home_root};
+use super::{Mount, MountState, open_folder_root, open_home_root};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::patterns::NameAccess;
-use crate::session::Session;
+use crate::session::{ChannelId, Session};
 
 impl Session {
     pub(crate) fn home(&self) -> Mount {
-        Mount { session: self.arc(), state: Arc::clone(&self.home) }
+        self.mount(Arc::clone(&self.home))
+    }
+
+    fn mount(&self, state: Arc<MountState>) -> Mount {
+        Mount { session: self.arc(), channel: ChannelId::current(), state }
     }
 
     /// Returns the home and the virtual folders that the session has opened.
     pub(crate) fn open_mounts(&self) -> Vec<Mount> {
-        let folders = self.folders.opened().into_iter().map(|state| Mount { session: self.arc(), state });
+        let folders = self.folders.opened().into_iter().map(|state| self.mount(state));
         folders.chain([self.home()]).collect()
     }
 
@@ -45,7 +49,7 @@ impl Session {
         mounted: Option<&flotilla_model::Mount>,
     ) -> Result<Mount, FileError> {
         let mount = match mounted {
-            Some(mounted) => Mount { session: self.arc(), state: Box::pin(self.folder(user, mounted)).await? },
+            Some(mounted) => self.mount(Box::pin(self.folder(user, mounted)).await?),
             None => self.home(),
         };
         if mount.root.stays_missing() {

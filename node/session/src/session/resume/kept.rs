@@ -1,6 +1,6 @@
 //! Decides what stats and listings give for a name at which the user has an unfinished upload (protocol rule 11.8).
 
-use flotilla_model::NotedUpload;
+use flotilla_model::{NotedUpload, UploadTarget};
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName};
 
 use super::Resumes;
@@ -108,9 +108,10 @@ impl Resumes<'_> {
     ) -> Result<ShownStat, FileError> {
         let target = if view == StatView::Stored { None } else { self.followed_target(work, path).await? };
         let Some(target) = target else { return stat.await.map(ShownStat::from) };
+        let ended = self.ended_at(work, path, &target).await?;
         let noted = match view {
-            StatView::SftpStat | StatView::FtpSize => self.note_for_resume(&target).await,
-            _ => self.current_notes(|at| at.covers(&target)).await.pop(),
+            StatView::SftpStat | StatView::FtpSize => self.note_for_resume(&target, &ended).await,
+            _ => self.current_notes(|at| at.covers(&target), &ended).await.pop(),
         };
         let answer = match (noted, stat.await) {
             (_, Ok(other)) if other.kind != FileKind::File => return Ok(other.into()),
@@ -145,7 +146,10 @@ impl Resumes<'_> {
         self.shown_sizes().forget(|at| at.folder == credited_inode(folder));
 
         let hides_stored = view == StatView::ResumeListing;
-        let mut notes = self.current_notes(|at| at.folder == credited_inode(folder)).await;
+        let is_here = |at: &UploadTarget| at.folder == credited_inode(folder);
+        let ended =
+            self.ended_notes(work, |noted| is_here(&noted.target).then(|| path.join(&noted.target.name))).await?;
+        let mut notes = self.current_notes(is_here, &ended).await;
         notes.retain(|noted| hides_stored || !noted.has_failed());
         let mut entries = Vec::<DirEntry>::new();
         for noted in notes {

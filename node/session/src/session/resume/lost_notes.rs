@@ -49,8 +49,9 @@ impl Resumes<'_> {
     }
 
     fn is_copy_of(&self, state: &State, noted: &NotedUpload, stored: &FileStat) -> bool {
-        let UploadOrigin::Over(old) = noted.origin else { return false };
-        if old.size != stored.size || state.is_expired(self.mount.account_id, noted) {
+        let (UploadOrigin::Over(old) | UploadOrigin::Replacing { old, .. }) = noted.origin else { return false };
+        let has_ended = noted.draft() == Some(credited_inode(stored.inode));
+        if has_ended || old.size != stored.size || state.is_expired(self.mount.account_id, noted) {
             return false;
         }
 

@@ -5,6 +5,7 @@ use flotilla_model::{NotedUpload, Permission, SecretDigest, UploadMode, UploadTa
 use flotilla_vfs::{FileStat, VfsError};
 
 use super::Resumes;
+use super::ended_notes::EndedNotes;
 use super::notes::BARRIER_TIMEOUT;
 use super::shown::ShownSize;
 use crate::session::Work;
@@ -41,7 +42,8 @@ impl OpenFlags {
     pub(crate) fn start(&self) -> Start {
         match self.continues {
             Some(Continuation::Upload(length) | Continuation::End(Some(length))) => Start::Length(length),
-            Some(Continuation::End(None)) | None => Start::Unknown,
+            Some(Continuation::End(None)) => Start::End,
+            None => Start::Unknown,
         }
     }
 }
@@ -82,7 +84,9 @@ impl Resumes<'_> {
 
         found.target = self.followed_target(work, path).await?;
         let Some(target) = &found.target else { return Ok(()) };
-        let noted = self.note_for_resume(target).await;
+        let ended = self.ended_at(work, path, target).await?;
+        self.forget_now(&ended).await?;
+        let noted = self.note_for_resume(target, &ended).await;
 
         // Another session may have finished its upload during the search for notes.
         found.stored = self.mount.stored_at(work, path, true).await?;
@@ -122,7 +126,7 @@ impl Resumes<'_> {
         tag: SecretDigest,
     ) -> Result<Option<NotedUpload>, FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(None) };
-        match self.current_notes(|at| at.covers(&target)).await.pop() {
+        match self.current_notes(|at| at.covers(&target), &EndedNotes::default()).await.pop() {
             Some(noted) if noted.has_failed() || noted.tag().is_none_or(|own| own.digest != tag) => Ok(None),
             Some(noted) if self.kept_length(&noted).is_none() => Err(VfsError::BeingWritten.into()),
             noted => Ok(noted.filter(|noted| noted.length > 0)),
@@ -141,7 +145,8 @@ impl Resumes<'_> {
         let mut noted = None;
         let is_part = |noted: &NotedUpload| noted.target == target && self.kept_length(noted) > Some(0);
         if !self.own_notes(&self.mount.session.state(), is_part).is_empty() {
-            noted = self.current_notes(|at| *at == target).await.pop();
+            let ended = self.ended_at(work, path, &target).await?;
+            noted = self.current_notes(|at| *at == target, &ended).await.pop();
         }
 
         // The clients that resume from listings download until the data ends.

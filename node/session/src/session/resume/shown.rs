@@ -9,6 +9,8 @@ use flotilla_vfs::{FileStat, InodeName};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
+use crate::ChannelId;
+
 /// How long the session remembers a file size that it reported to the client. A client requests the size just before it
 /// resumes an upload.
 const SHOWN_FOR: Duration = Duration::from_secs(600);
@@ -44,34 +46,49 @@ impl ShownSize {
     }
 }
 
-#[derive(Default)]
-pub(super) struct ShownSizes(Mutex<VecDeque<(UploadTarget, ShownSize, Instant)>>);
+pub(super) struct Entry {
+    channel: ChannelId,
+    target: UploadTarget,
+    size: ShownSize,
+    since: Instant,
+}
 
-impl ShownSizes {
-    fn all(&self) -> MutexGuard<'_, VecDeque<(UploadTarget, ShownSize, Instant)>> {
-        let mut all = self.0.lock();
-        all.retain(|(.., since)| since.elapsed() < SHOWN_FOR);
+/// The sizes that one job has got.
+pub(super) struct ShownSizes<'a> {
+    pub of_session: &'a Mutex<VecDeque<Entry>>,
+    pub channel: ChannelId,
+}
+
+impl ShownSizes<'_> {
+    fn all(&self) -> MutexGuard<'_, VecDeque<Entry>> {
+        let mut all = self.of_session.lock();
+        all.retain(|entry| entry.since.elapsed() < SHOWN_FOR);
         all
     }
 
+    fn is_own(&self, entry: &Entry) -> bool {
+        entry.channel.shares_job_with(self.channel)
+    }
+
     pub fn any(&self, at: impl Fn(&UploadTarget) -> bool) -> bool {
-        self.all().iter().any(|(target, ..)| at(target))
+        self.all().iter().any(|entry| self.is_own(entry) && at(&entry.target))
     }
 
     pub fn forget(&self, at: impl Fn(&UploadTarget) -> bool) {
-        self.all().retain(|(target, ..)| !at(target));
+        self.all().retain(|entry| !self.is_own(entry) || !at(&entry.target));
     }
 
     pub fn get(&self, target: &UploadTarget) -> Option<ShownSize> {
-        self.all().iter().find(|(other, ..)| other == target).map(|(_, size, _)| size.clone())
+        let is_meant = |entry: &&Entry| self.is_own(entry) && entry.target == *target;
+        self.all().iter().find(is_meant).map(|entry| entry.size.clone())
     }
 
     /// Replaces the size of `target`. `None` forgets it.
     pub fn set(&self, target: &UploadTarget, size: Option<ShownSize>) {
         let mut all = self.all();
-        all.retain(|(other, ..)| other != target);
+        all.retain(|entry| !self.is_own(entry) || entry.target != *target);
         if let Some(size) = size {
-            all.push_front((target.clone(), size, Instant::now()));
+            all.push_front(Entry { channel: self.channel, target: target.clone(), size, since: Instant::now() });
             all.truncate(MAX_SHOWN);
         }
     }

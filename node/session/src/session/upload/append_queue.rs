@@ -17,20 +17,50 @@ use crate::{FileError, VPath};
 /// The longest wait for a turn. Many clients give a request up after 30 s.
 const MAX_WAIT: Duration = Duration::from_secs(20);
 
+/// The number of channels whose last STAT a session remembers.
+const MAX_LAST_STATS: usize = 64;
+
+/// What a STAT has told the client before its OPEN.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Told {
+    Nothing,
+    Missing,
+    Size(u64),
+}
+
 /// A place in a file's queue. Dropping it lets the next append begin.
 pub(crate) struct AppendTurn {
     mount: Mount,
     /// The name of the place's note. It is empty once that has ended.
     note_name: String,
-    /// The size that the client was given, if it then had to wait.
-    size_before_wait: Option<u64>,
+    pub has_waited: bool,
 }
 
 impl Mount {
     /// Remembers the size that a STAT has given, or forgets the last one. An append that waits for its turn checks this
     /// size afterwards. Otherwise a client could resume from an outdated size, and send a tail twice.
-    pub(crate) fn note_stat(&self, path: VPath, size: Option<u64>) {
-        *self.upload.last_stat.lock() = size.map(|size| (path, size));
+    pub(crate) fn note_stat(&self, path: VPath, told: Told) {
+        let mut all = self.upload.last_stats.lock();
+        all.retain(|(channel, ..)| *channel != self.channel);
+
+        if told != Told::Nothing {
+            all.push_front((self.channel, path, told));
+            all.truncate(MAX_LAST_STATS);
+        }
+    }
+
+    /// Forgets the channel's last STAT of `path`, because the client itself has changed that file.
+    pub(crate) fn forget_stat(&self, path: &VPath) {
+        self.upload.last_stats.lock().retain(|(channel, asked, _)| *channel != self.channel || asked != path);
+    }
+
+    /// Returns what the job's last STAT has told, if it was for `path`. That counts for one OPEN.
+    pub(crate) fn take_last_stat(&self, path: &VPath) -> Told {
+        let mut all = self.upload.last_stats.lock();
+        let of_channel = all.iter().position(|(channel, asked, _)| *channel == self.channel && asked == path);
+        let of_job = all.iter().position(|(channel, asked, _)| channel.shares_job_with(self.channel) && asked == path);
+
+        of_channel.or(of_job).and_then(|at| all.remove(at)).map_or(Told::Nothing, |(.., told)| told)
     }
 
     /// Waits until the account's earlier appends to `path` have ended. Returns `None` if there can be no queue.
@@ -45,31 +75,23 @@ impl Mount {
         };
 
         let note_name = format!("append:{}:{}", self.session.id, self.session.next_handle());
-        let mut turn = AppendTurn { mount: self.clone(), note_name, size_before_wait: None };
+        let mut turn = AppendTurn { mount: self.clone(), note_name, has_waited: false };
         let step = NoteStep::WithOrigin { target: target.clone(), keep_ms: Some(0), origin: UploadOrigin::AppendQueue };
         if !self.note(&turn.note_name, step).await? {
             return Err(FileError::Invalid("too many files are being written here: try again".into()));
         }
 
-        let last_stat = self.upload.last_stat.lock().take().filter(|(asked, _)| asked == path);
-        if !turn.is_first(&self.session.state(), &target) {
-            turn.size_before_wait = last_stat.map(|(_, size)| size);
-        }
-
+        turn.has_waited = !turn.is_first(&self.session.state(), &target);
         timeout(MAX_WAIT, turn.await_first_place(&target)).await.map_err(|_| VfsError::BeingWritten)??;
         Ok(Some(turn))
     }
 }
 
-impl AppendTurn {
-    /// Fails if the client may resume from a size that an earlier append has outdated. Its tail would come twice.
-    pub fn check_size(&self, stored: Option<u64>) -> Result<(), FileError> {
-        if self.size_before_wait.is_some_and(|size| Some(size) != stored) {
-            return Err(FileError::Invalid("another upload has changed the file: ask for its size again".into()));
-        }
-        Ok(())
-    }
+pub(crate) fn outdated_size() -> FileError {
+    FileError::Invalid("another upload has changed the file: ask for its size again".into())
+}
 
+impl AppendTurn {
     /// Like dropping it, but returns only once the queue has moved on.
     pub async fn end(mut self) {
         let _ = self.mount.note(&self.note_name, NoteStep::Forget).await;

@@ -84,6 +84,8 @@ pub(crate) struct Upload {
     ///
     /// True if the client opened an unused name without TRUNC, and has neither queried nor set the size.
     pub may_resume_blindly: AtomicBool,
+    /// Like `may_resume_blindly`, where a note shows a cut. Any hole then fails the CLOSE, even if the size was set.
+    pub follows_cut: AtomicBool,
     /// Cancelled once the upload is published, discarded, or set aside for resuming.
     unstaged: CancellationToken,
     /// Whether the upload is staged, published or discarded. Writes take the lock shared. Resizing, publishing and
@@ -136,6 +138,7 @@ impl Upload {
             checksum: Default::default(),
             min_size: AtomicU64::new(0),
             may_resume_blindly: AtomicBool::new(false),
+            follows_cut: AtomicBool::new(false),
             unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
             size: AtomicU64::new(size),
@@ -421,6 +424,7 @@ impl Upload {
     pub async fn stat(&self, mount: &Mount, work: &Work) -> Result<FileStat, FileError> {
         if self.size.load(Ordering::Acquire) == 0 {
             self.may_resume_blindly.store(false, Ordering::Release);
+            self.follows_cut.store(false, Ordering::Release);
         }
         let mut found = self.file().fstat(&work.guard).await.map_err(|error| mount.failure(error))?;
         if let Some(under) = self.stat_under(mount, work).await? {

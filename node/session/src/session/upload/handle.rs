@@ -9,10 +9,10 @@ use flotilla_cluster::ActiveTransfer;
 use flotilla_macros::async_impl;
 use flotilla_vfs::{FileStat, SetStat, UploadGuard};
 use parking_lot::Mutex;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit};
 
 use super::draft::UNLINKED;
-use super::{AppendTurn, Upload};
+use super::{Turn, Upload};
 use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::session::file::Transfer;
 use crate::session::mount::Mount;
@@ -26,7 +26,7 @@ pub(crate) struct UploadHandle {
     transfer: Transfer,
     /// The last new size that the client gave a stored file. It is reported at CLOSE, when it takes effect.
     truncated_to: Mutex<Option<u64>>,
-    pub append_turn: Mutex<Option<AppendTurn>>,
+    pub turn: AsyncMutex<Turn>,
     _handle: OwnedSemaphorePermit,
 }
 
@@ -49,7 +49,7 @@ impl UploadHandle {
             closed: AtomicBool::new(false),
             transfer,
             truncated_to: Mutex::default(),
-            append_turn: Mutex::default(),
+            turn: AsyncMutex::default(),
             _handle: handle,
         });
         mount.session.note_open(number, open.clone());
@@ -60,10 +60,37 @@ impl UploadHandle {
         if held { Ok(()) } else { Err(FileError::Invalid(format!("file is not open for {what}"))) }
     }
 
+    fn target_path(&self) -> crate::VPath {
+        crate::VPath::from_storage(self.upload.target().1)
+    }
+
+    /// Fails the whole upload with its first WRITE, because the client may have sent more behind it.
+    async fn await_turn(&self, offset: u64) -> Result<(), FileError> {
+        let mut turn = self.turn.lock().await;
+        if !matches!(*turn, Turn::Undecided { .. }) {
+            return Ok(());
+        }
+
+        self.upload.state.check()?;
+        let taken = turn.before_write(&self.mount, &self.target_path(), offset).await;
+        self.upload.end_on_error(&self.mount, self.upload.state.note(taken)).await
+    }
+
+    async fn await_turn_to_close(&self) -> Result<(), FileError> {
+        let mut turn = self.turn.lock().await;
+        if matches!(*turn, Turn::Outdated) {
+            // An append at offset 0 has got an overlay's note, which would refuse its repeat.
+            self.upload.forget_note(&self.mount).await?;
+        }
+        turn.take(&self.mount, &self.target_path()).await
+    }
+
     async fn finish(&self) -> Result<(), FileError> {
         if !self.flags.write {
             return self.mount.session.check();
         }
+
+        self.await_turn_to_close().await?;
 
         // A CLOSE may also fence an ended lease, or keep the old file for a job.
         let mut work = self.mount.begin().await?;
@@ -105,7 +132,10 @@ impl UploadHandle {
         self.mount.session.note_closed(self.number);
         self.upload.remove_handle(&self.mount).await;
 
-        let mut path = crate::VPath::from_storage(self.upload.target().1);
+        let mut path = self.target_path();
+        if self.flags.write && outcome.is_ok() {
+            self.mount.forget_stat(&path);
+        }
         if let Some(stored) = self.upload.stored.get().filter(|_| self.flags.write) {
             path = stored.path();
             let is_left_to_writer = self.is_bystander() && self.upload.has_new_content.load(Ordering::Acquire);
@@ -142,10 +172,7 @@ impl UploadHandle {
         // The client may remove or replace the file next, and a second link would cost it the credit.
         self.upload.staged().close_published().await;
 
-        let turn = self.append_turn.lock().take();
-        if let Some(turn) = turn {
-            turn.end().await;
-        }
+        self.turn.lock().await.end().await;
         ended.and(reported)
     }
 
@@ -214,6 +241,7 @@ impl OpenFile for UploadHandle {
         let len = data.len();
         self.transfer.note_change();
         self.upload.is_written_by_handle.store(true, Ordering::Release);
+        self.await_turn(offset).await?;
         if self.upload.state.check().is_ok() {
             let charged =
                 self.upload.state.note(self.mount.session.charge_transfer(crate::Direction::Upload, len).await);
@@ -223,13 +251,19 @@ impl OpenFile for UploadHandle {
             }
             charged?;
         }
-        self.upload.write(&self.mount, offset, data, self.flags.append).await?;
+        let written = self.upload.write(&self.mount, offset, data, self.flags.append).await;
+        if written.is_err() {
+            // Some clients send no CLOSE after a refused WRITE, and would hold up all other appends.
+            self.turn.lock().await.end().await;
+        }
+        written?;
         self.transfer.note_written(&self.mount, len);
         Ok(())
     }
 
     fn needs_ordered_writes(&self) -> bool {
-        self.upload.is_over_stored_file()
+        let is_undecided = self.turn.try_lock().is_ok_and(|turn| matches!(*turn, Turn::Undecided { .. }));
+        is_undecided || self.upload.is_over_stored_file()
     }
 
     async fn stat(&self) -> Result<FileStat, FileError> {
@@ -246,6 +280,9 @@ impl OpenFile for UploadHandle {
             && (self.transfer.is_edit() || self.upload.is_overlay.load(Ordering::Acquire))
             && self.upload.stat(&self.mount, &work).await.ok().map(|found| found.size) != wanted.size;
         self.upload.set_stat(&self.mount, &work, wanted).await?;
+        if wanted.size.is_some() {
+            self.turn.lock().await.note_resize();
+        }
         if resizes_stored_file {
             self.transfer.note_change();
             *self.truncated_to.lock() = wanted.size;

@@ -1,4 +1,4 @@
-//! Finds a session's unfinished uploads by parent inode and name (protocol rule 8.2).
+//! Finds a job's unfinished uploads by parent inode and name (protocol rule 8.2).
 
 use std::sync::Arc;
 
@@ -14,18 +14,31 @@ use crate::session::mount::Mount;
 
 impl Mount {
     pub(crate) fn add_upload(&self, upload: Arc<Upload>) -> Arc<Upload> {
-        self.upload.unpublished.lock().push(Arc::clone(&upload));
+        self.upload.unpublished.lock().push((self.channel, Arc::clone(&upload)));
         upload
     }
 
     /// Forgets an upload that was published or discarded.
     pub(crate) fn remove_upload(&self, upload: &Upload) {
         let mut uploads = self.upload.unpublished.lock();
-        uploads.retain(|known| !std::ptr::eq(Arc::as_ptr(known), upload));
+        uploads.retain(|(_, known)| !std::ptr::eq(Arc::as_ptr(known), upload));
     }
 
     pub(crate) fn all_uploads(&self) -> Vec<Arc<Upload>> {
-        self.upload.unpublished.lock().clone()
+        self.upload.unpublished.lock().iter().map(|(_, upload)| Arc::clone(upload)).collect()
+    }
+
+    pub(crate) fn has_begun(&self, upload: &Arc<Upload>) -> bool {
+        let all = self.upload.unpublished.lock();
+        all.iter().any(|(channel, known)| *channel == self.channel && Arc::ptr_eq(known, upload))
+    }
+
+    fn jobs_uploads(&self) -> Vec<Arc<Upload>> {
+        let all = self.upload.unpublished.lock();
+        all.iter()
+            .filter(|(channel, _)| channel.shares_job_with(self.channel))
+            .map(|(_, upload)| Arc::clone(upload))
+            .collect()
     }
 
     /// Returns whether an unpublished upload is meant for exactly this path. Unlike [`Self::find_upload`], it sees
@@ -34,7 +47,7 @@ impl Mount {
         self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes())
     }
 
-    /// Returns the session's unpublished upload at `path`, following symlinks. HTTP requests see none, because they
+    /// Returns the job's unpublished upload at `path`, following symlinks. HTTP requests see none, because they
     /// only share their session.
     pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
         if path.is_root() || !self.sees_uploads() {
@@ -57,17 +70,18 @@ impl Mount {
     }
 
     fn sees_uploads(&self) -> bool {
-        !self.session.is_http() && !self.upload.unpublished.lock().is_empty()
+        !self.session.is_http()
+            && self.upload.unpublished.lock().iter().any(|(channel, _)| channel.shares_job_with(self.channel))
     }
 
-    /// Returns whether the folder at `path` holds one of the session's unpublished uploads.
+    /// Returns whether the folder at `path` holds one of the job's unpublished uploads.
     pub(crate) async fn has_upload_in(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
         if !self.sees_uploads() {
             return Ok(false);
         }
 
         match self.root.folder_name(path.as_bytes(), &work.guard).await {
-            Ok(folder) => Ok(self.all_uploads().iter().any(|upload| upload.target().0 == folder)),
+            Ok(folder) => Ok(self.jobs_uploads().iter().any(|upload| upload.target().0 == folder)),
             Err(_) => self.session.check().map(|()| false),
         }
     }
@@ -87,7 +101,7 @@ impl Mount {
             let (folder, name) = upload.target();
             folder == parent && VPath::from_storage(name).name() == path.name()
         };
-        for upload in self.all_uploads().into_iter().filter(found) {
+        for upload in self.jobs_uploads().into_iter().filter(found) {
             if !upload.is_over_stored_file() {
                 return Ok(Some(upload));
             }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::UploadHandle;
-use crate::files::OpenFile;
+use crate::files::{FileError, OpenFile};
 use crate::session::file::InPlaceFile;
+use crate::session::mount::Mount;
 
 #[derive(Clone)]
 pub(crate) enum Opened {
@@ -17,6 +18,14 @@ impl Opened {
         match self.clone() {
             Opened::InPlace(file) => file,
             Opened::Upload(file) => file,
+        }
+    }
+
+    /// Drops the bytes of the part that the handle has opened.
+    pub async fn start_anew(&self, mount: &Mount) -> Result<(), FileError> {
+        match self {
+            Opened::InPlace(_) => Ok(()),
+            Opened::Upload(file) => file.upload.drop_kept_bytes(mount, &mount.begin().await?).await,
         }
     }
 

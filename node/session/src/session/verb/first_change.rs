@@ -54,7 +54,7 @@ impl FirstChange {
         match &*decision {
             Decision::Pending(name) if start != Start::Unknown => {
                 let action = decide(self.flags.into(), *name, start);
-                let done = self.carry_out(action).await;
+                let done = self.carry_out(action, self.continues(*name)).await;
                 *decision = match (action, &done) {
                     (Err(refusal), _) => Decision::Refused(refusal),
                     (_, Err(failure)) => Decision::Failed(failure.to_string()),
@@ -72,7 +72,30 @@ impl FirstChange {
     /// Returns whether the handle has made no change yet to the cut draft that it continues.
     async fn continues_unchanged(&self) -> bool {
         let Decision::Pending(name) = *self.decision.lock().await else { return false };
+        self.continues(name)
+    }
+
+    /// Returns whether the OPEN has given the client a cut draft.
+    fn continues(&self, name: NameState) -> bool {
         decide(self.flags.into(), name, Start::Unknown) == Ok(Action::Continue)
+    }
+
+    /// A job may set the size of a new file before it sends all of it. Its earlier attempt must not refuse that.
+    async fn start_of_resize(&self, size: u64) -> Start {
+        let Decision::Pending(name) = *self.decision.lock().await else { return Start::At(size) };
+
+        let is_refused = decide(self.flags.into(), name, Start::At(size)).is_err();
+        let may_start_anew = self.flags.create && decide(self.flags.into(), name, Start::At(0)) == Ok(Action::NewDraft);
+        Start::At(if is_refused && may_start_anew { 0 } else { size })
+    }
+
+    /// Records that the client has asked for the size or the bytes, so that it knows what it continues.
+    async fn note_look(&self) {
+        if let Decision::Pending(name) = &mut *self.decision.lock().await
+            && name.last_size == LastSize::None
+        {
+            name.last_size = LastSize::Fits;
+        }
     }
 
     /// Returns the cut draft for publishing. Another handle or a request by path may have finished it.
@@ -82,12 +105,16 @@ impl FirstChange {
     }
 
     /// A failure ends the handle like a cut, so that a part stays for a client that resumes rightly.
-    async fn carry_out(&self, action: Result<Action, Refusal>) -> Result<(), FileError> {
+    async fn carry_out(&self, action: Result<Action, Refusal>, has_part: bool) -> Result<(), FileError> {
         let done = match action {
             Ok(Action::Overlay { must_cover }) => {
                 let opened = self.opened.lock().clone();
                 let begun = Box::pin(open_overlay::begin(&self.mount, opened, self.flags, must_cover)).await;
                 begun.map(|overlay| *self.opened.lock() = overlay)
+            }
+            Ok(Action::NewDraft) if has_part => {
+                let opened = self.opened.lock().clone();
+                Box::pin(opened.start_anew(&self.mount)).await
             }
             Ok(Action::Edit) if self.opened.lock().lacks_old_bytes() => Err(NO_EDITS),
             Ok(_) => Ok(()),
@@ -109,6 +136,7 @@ impl OpenFile for FirstChange {
     }
 
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError> {
+        self.note_look().await;
         self.file_from(Start::Unknown).await?.read(offset, len).await
     }
 
@@ -123,17 +151,17 @@ impl OpenFile for FirstChange {
     }
 
     async fn stat(&self) -> Result<FileStat, FileError> {
-        if let Decision::Pending(name) = &mut *self.decision.lock().await
-            && name.last_size == LastSize::None
-        {
-            name.last_size = LastSize::Fits;
-        }
+        self.note_look().await;
         self.file_from(Start::Unknown).await?.stat().await
     }
 
     async fn set_stat(&self, wanted: SetStat) -> Result<(), FileError> {
         let size = self.mount.session.effective_attributes(wanted).size;
-        self.file_from(size.map_or(Start::Unknown, Start::At)).await?.set_stat(wanted).await
+        let start = match size {
+            Some(size) => self.start_of_resize(size).await,
+            None => Start::Unknown,
+        };
+        self.file_from(start).await?.set_stat(wanted).await
     }
 
     async fn sync(&self) -> Result<(), FileError> {

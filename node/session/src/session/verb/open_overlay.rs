@@ -69,14 +69,16 @@ pub(super) async fn without_old_bytes(
     Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)))
 }
 
-/// Fails with `NotFound` unless the file still has its name, and this is the session's only handle on it.
+/// Fails with `NotFound` unless the file still has its name, and this is the job's only handle on it.
 async fn stage_over(mount: &Mount, change: &Change<'_>, edit: &InPlaceFile) -> Result<Arc<Upload>, FileError> {
     let path = &edit.stored.path();
     let rights = mount.authorize(change, &path.parent(), &[Permission::Overwrite])?;
 
-    // The session's other handles must see each write at once.
+    // The job's other handles must see each write at once.
     let has_draft = mount.find_upload(change, path).await?.is_some();
-    let is_alone = !has_draft && mount.open_stored_with(edit.stored.file.inode()).count() == 1;
+    let handles =
+        mount.open_stored_with(edit.stored.file.inode()).filter(|stored| stored.channel.shares_job_with(mount.channel));
+    let is_alone = !has_draft && handles.count() == 1;
     let old = mount.stored_at(change, path, true).await?;
     let old = old.filter(|old| old.inode == edit.stored.file.inode() && is_alone).ok_or(FileError::NotFound)?;
 

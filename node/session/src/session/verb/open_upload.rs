@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_drafts::Start;
+use flotilla_drafts::{Draft, Start};
 use flotilla_model::{Permission, UploadTag};
 use flotilla_vfs::{Lookup, SetStat};
 
@@ -41,10 +41,16 @@ pub(super) async fn begin(
     let replaces = found.stored.is_some() && mount.session.log_supports_replacements();
     let part = found.part.as_ref().filter(|_| continues);
 
+    // The client may resume from an offset of its own. The name needs a note without a gap, because after a refusal
+    // the client tries that again.
+    let may_resume = is_staged && !flags.truncate && !flags.append && part.is_none();
+    let follows_cut = may_resume && found.state.draft != Draft::None;
+    let needs_note = replaces || follows_cut;
+
     let upload = if let Some(part) = part {
         resume::run(mount, change, rights, &path, part, found.stored.as_ref()).await?
     } else {
-        if !replaces {
+        if !needs_note {
             mount.resumes().end_earlier_notes_at(change, &path).await?;
         }
 
@@ -65,6 +71,7 @@ pub(super) async fn begin(
         upload.min_size.store(part.map_or(0, |part| part.length) + 1, Ordering::Release);
     }
     upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
+    upload.follows_cut.store(follows_cut, Ordering::Release);
 
     if let Some(whole) = flags.whole {
         upload
@@ -76,7 +83,7 @@ pub(super) async fn begin(
     }
     upload.plan_review(mount, change, None, false).await?;
 
-    let begun = match (is_staged, replaces) {
+    let begun = match (is_staged, needs_note) {
         (false, _) => publish_for_writing(mount, change, &upload).await,
         (true, true) => upload.note_replacement(mount).await,
         (true, false) => Ok(()),
@@ -84,7 +91,7 @@ pub(super) async fn begin(
     upload.end_on_error(mount, begun).await?;
 
     // An appender repeats its whole record, so a part would refuse its next append or be joined to it.
-    let only_appends = upload.if_taken() == IfTaken::Append && flags.start() == Start::Unknown;
+    let only_appends = upload.if_taken() == IfTaken::Append && !matches!(flags.start(), Start::Length(_));
     if part.is_some() {
         upload.spawn_checkpoints(mount, std::time::Duration::ZERO);
     } else if is_staged && !only_appends {

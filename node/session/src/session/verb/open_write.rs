@@ -1,6 +1,6 @@
 //! Handles an OPEN that writes or creates a file.
 //!
-//! It joins the session's own upload, begins a new one, creates the file exclusively or opens it in place.
+//! It joins the job's own upload, begins a new one, creates the file exclusively or opens it in place.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::session::Work;
 use crate::session::file::{InPlaceFile, Transfer};
 use crate::session::mount::{Change, Mount, settle};
 use crate::session::upload::stage::NEW_FILE_MODE;
-use crate::session::upload::{AppendTurn, Opened, version};
+use crate::session::upload::{AppendTurn, Opened, Told, Turn, outdated_size, version};
 
 pub(super) async fn run(
     mount: &Mount,
@@ -30,16 +30,23 @@ pub(super) async fn run(
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
-    let turn = if flags.append { Box::pin(append_turn(mount, work, &path, flags)).await? } else { None };
-    let change = mount.begin_change(work).await?;
+    let told = mount.take_last_stat(&path);
+    let may_append = !flags.truncate && !flags.exclusive && flags.whole.is_none() && !mount.edits_in_place();
     while let Some(upload) = mount.find_upload(work, &path).await? {
+        // The first CLOSE of a version would end the other channel's append.
+        if may_append && flags.append && !mount.has_begun(&upload) {
+            break;
+        }
         if flags.create && flags.exclusive {
             return Err(FileError::Exists);
         }
-        if let Some(joined) = open_upload::join(mount, &change, &path, flags, upload).await? {
+        if let Some(joined) = open_upload::join(mount, &mount.begin_change(work).await?, &path, flags, upload).await? {
             return Ok(joined);
         }
     }
+
+    let turn = if may_append && flags.append { Box::pin(append_turn(mount, work, &path)).await? } else { None };
+    let change = mount.begin_change(work).await?;
 
     // The storage itself refuses an exclusive creation at a taken name.
     let is_exclusive = flags.create && flags.exclusive;
@@ -52,9 +59,19 @@ pub(super) async fn run(
     let mut found = mount.resumes().find_for_writing(work, &path, flags, stored).await?;
     mount.resumes().add_lost_notes(&path, &mut found);
     let action = decide(flags.into(), found.state, flags.start())?;
-    if let Some(turn) = turn.as_ref().filter(|_| action != Action::Continue) {
-        turn.check_size(found.state.stored)?;
+
+    // The client may resume from a size that an earlier append has outdated. Its tail would come twice.
+    let has_waited = turn.as_ref().is_some_and(|turn| turn.has_waited);
+    let is_outdated = matches!(told, Told::Size(size) if Some(size) != found.state.stored);
+    if has_waited && is_outdated && action != Action::Continue {
+        return Err(outdated_size());
     }
+
+    // An earlier attempt must not cost a user who may only upload its next one.
+    let hides_part = action == Action::Continue && found.stored.is_none();
+    let may_read = !hides_part || allows(&mount.user()?, &path.parent(), Permission::Download);
+    let flags = OpenFlags { read: flags.read && may_read, ..flags };
+
     let kind = kind.or(found.stored.as_ref().map(|_| ExistingKind::File));
     let rights = authorize(mount, work, &path, flags.read && (kind.is_some() || action == Action::Continue), kind)?;
     mount.resumes().forget_size(&found);
@@ -82,22 +99,19 @@ pub(super) async fn run(
         },
     };
     if let Opened::Upload(handle) = &opened {
-        *handle.append_turn.lock() = turn;
+        *handle.turn.lock().await = match turn {
+            Some(turn) => Turn::Held(turn),
+            None if may_append && !flags.append && action != Action::Continue => {
+                Turn::Undecided { size: found.state.stored.unwrap_or(0), told, reads_close: flags.create }
+            }
+            None => Turn::NotNeeded,
+        };
     }
     Ok(first_change::watch(mount, opened, flags, found.state))
 }
 
-/// Waits for the other appends to the file, if this one begins a new version of it.
-async fn append_turn(
-    mount: &Mount,
-    work: &Work,
-    path: &VPath,
-    flags: OpenFlags,
-) -> Result<Option<AppendTurn>, FileError> {
-    if flags.truncate || flags.exclusive || mount.edits_in_place() || mount.find_upload(work, path).await?.is_some() {
-        return Ok(None);
-    }
-
+/// Waits for the other appends to the file.
+async fn append_turn(mount: &Mount, work: &Work, path: &VPath) -> Result<Option<AppendTurn>, FileError> {
     // A user who may not write here must not delay those who may.
     RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     mount.await_append_turn(work, path).await

@@ -61,6 +61,7 @@ async fn rename_stored(
     }
     if from != to {
         mount.follow_rename(work, from, to).await;
+        mount.forget_stat(to);
         mount.resumes().end_notes_at(work, to).await?;
     }
     mount.before_answer(work).await?;

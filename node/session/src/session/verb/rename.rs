@@ -47,6 +47,7 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
         return Err(mount.resumes().explain(work, from, failure).await);
     }
     mount.follow_rename(work, from, to).await;
+    mount.forget_stat(to);
     mount.resumes().end_notes_at(work, to).await?;
     mount.before_answer(work).await?;
     mount.report_command(FileVerb::Rename, from, Some(to)).await

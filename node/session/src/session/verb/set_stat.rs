@@ -33,6 +33,7 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
     }
     if wanted.size.is_some() {
         mount.resumes().check_resizable(&work, path).await?;
+        mount.forget_stat(path);
     }
     let old_size = if wanted.size.is_some() { mount.stored_size(&work, path).await } else { None };
     if wanted.size.zip(old_size).is_some_and(|(size, old_size)| size < old_size) {

@@ -8,6 +8,7 @@ use crate::files::{FileError, ShownStat, StatView};
 use crate::rules::patterns::NameAccess;
 use crate::session::Session;
 use crate::session::mount::mount_point_stat;
+use crate::session::upload::Told;
 
 pub(super) async fn run(session: &Session, path: &[u8], follow: bool, view: StatView) -> Result<ShownStat, FileError> {
     with_permission(session, path, follow, view, Permission::List).await
@@ -44,8 +45,12 @@ async fn with_permission(
         mount.resumes().note_shown_size(view);
     }
     if view == StatView::SftpStat {
-        let sized = shown.as_ref().ok().filter(|shown| shown.size_withheld.is_none());
-        mount.note_stat(path, sized.map(|shown| shown.stat.size));
+        let told = match &shown {
+            Ok(shown) if shown.size_withheld.is_none() => Told::Size(shown.stat.size),
+            Err(FileError::NotFound) => Told::Missing,
+            _ => Told::Nothing,
+        };
+        mount.note_stat(path, told);
     }
     shown
 }

@@ -52,7 +52,7 @@ pub(super) fn apply(
                 noted.origin = UploadOrigin::Unknown;
             }
         }
-        (NoteStep::Forget, _) => update.uploads.noted.retain(|noted| noted.file != file),
+        (NoteStep::Forget | NoteStep::ForgetEnded, _) => update.uploads.noted.retain(|noted| noted.file != file),
         _ => return Err(AccountRefusal::UploadTaken),
     }
     Ok(AccountOutput::Nothing)

@@ -167,7 +167,7 @@ impl Upload {
     }
 
     /// Removes the upload's note from the Raft log, so that it neither has a part nor guards its name.
-    pub(super) async fn forget_note(&self, mount: &Mount) -> Result<(), FileError> {
+    pub async fn forget_note(&self, mount: &Mount) -> Result<(), FileError> {
         let mut note = self.note.lock().await;
         let has_part = matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed);
         if has_part || self.guards_name.load(Ordering::Acquire) {

@@ -127,9 +127,13 @@ impl Upload {
         let credited = mount.credit_taken(Arc::clone(&change.account), measuring, published).await;
         self.room.end_loan(mount).await;
 
-        // After an error the old file may still be at the name.
-        let step = if credited.is_ok() { NoteStep::Forget } else { NoteStep::DropPart { has_failed: true } };
-        credited.and(self.end_guard(mount, step).await)?;
+        if let Err(failure) = credited {
+            // The old file may still be at the name.
+            let _ = self.end_guard(mount, NoteStep::DropPart { has_failed: true }).await;
+            return Err(failure);
+        }
+
+        self.end_published_guard(mount).await?;
         self.end_outdated_notes(mount).await.map(|()| true)
     }
 

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::command::NoteStep;
-use flotilla_model::level::NOTE_ORIGINS;
+use flotilla_model::level::{NOTE_ORIGINS, SELF_ENDING_NOTES};
 use flotilla_model::{NotedUpload, UploadOrigin};
 
-use super::{Phase, Upload};
-use crate::FileError;
+use super::{Phase, Upload, WrittenRanges};
 use crate::session::mount::Mount;
 use crate::session::resume::replaced_file;
+use crate::session::{Work, credited_inode};
+use crate::{FileError, SetStat};
 
 impl Upload {
     /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's
@@ -68,12 +69,37 @@ impl Upload {
         let is_beside_portal = !others.is_empty() && others.iter().all(|noted| !mount.resumes().sees(noted));
         let has_lifetime = self.guards_name.load(Ordering::Acquire) || is_beside_portal;
         if mount.session.state().feature_level() >= NOTE_ORIGINS {
-            let old = self.old_version().as_ref().map(replaced_file);
-            let origin = old.map_or(UploadOrigin::FreeName, UploadOrigin::Over);
+            let origin = self.origin(mount);
             return NoteStep::WithOrigin { target, keep_ms: has_lifetime.then_some(keep_ms), origin };
         }
 
         if has_lifetime { NoteStep::Replace { target, keep_ms } } else { NoteStep::Begin(target) }
+    }
+
+    fn origin(&self, mount: &Mount) -> UploadOrigin {
+        let Some(old) = self.old_version().as_ref().map(replaced_file) else { return UploadOrigin::FreeName };
+
+        // Without a birth time, a later file with the draft's inode number would end the note.
+        let draft = credited_inode(self.staged.inode());
+        let has_identity = draft.birth_ns > 0 && !mount.root.has_objects();
+        if has_identity && mount.session.state().feature_level() >= SELF_ENDING_NOTES {
+            return UploadOrigin::Replacing { old, draft };
+        }
+        UploadOrigin::Over(old)
+    }
+
+    /// Ends the note after the draft has got its name. CLOSE need not wait for a note that has ended by itself.
+    pub(super) async fn end_published_guard(&self, mount: &Mount) -> Result<(), FileError> {
+        let name = self.note_name();
+        let draft = credited_inode(self.staged.inode());
+        let has_ended = |noted: &NotedUpload| noted.file == name && noted.draft() == Some(draft);
+        if mount.resumes().own_notes(&mount.session.state(), has_ended).is_empty() {
+            return self.end_guard(mount, NoteStep::Forget).await;
+        }
+
+        self.guards_name.store(false, Ordering::Release);
+        mount.resumes().forget_later(name);
+        Ok(())
     }
 
     /// An overlay's note counts as failed from the start, so that even a node's death leaves the name blocked.
@@ -94,6 +120,18 @@ impl Upload {
         mount.resumes().end_notes(|at| at.covers(&target), |noted| noted.file != self.note_name()).await.map(drop)
     }
 
+    /// Empties a draft that continues a part, because its client sends the whole file. The rest must have no gap, in
+    /// case the client only rewrites a header before it resumes.
+    pub async fn drop_kept_bytes(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        let if_taken = self.if_taken();
+        self.set_stat(mount, work, SetStat { size: Some(0), ..SetStat::default() }).await?;
+
+        self.set_if_taken(if_taken);
+        *self.written() = WrittenRanges::new(0);
+        self.follows_cut.store(true, Ordering::Release);
+        Ok(())
+    }
+
     /// Returns whether the draft is too short to be published, as a part is before it grows.
     pub fn is_too_short(&self) -> bool {
         !self.is_unlinked() && self.size.load(Ordering::Acquire) < self.min_size.load(Ordering::Acquire)
@@ -105,7 +143,12 @@ impl Upload {
         let (min, size) = (self.min_size.load(Ordering::Acquire), self.size.load(Ordering::Acquire));
         let whole = self.written().prefix_len;
         let lacks_start = self.may_resume_blindly.load(Ordering::Acquire) && whole == 0 && size > 0;
-        if lacks_start || (min > 0 && whole < min.max(size)) { Err(FileError::CannotResume) } else { Ok(()) }
+        let lacks_cut_bytes = self.follows_cut.load(Ordering::Acquire) && whole < size;
+        if lacks_start || lacks_cut_bytes || (min > 0 && whole < min.max(size)) {
+            Err(FileError::CannotResume)
+        } else {
+            Ok(())
+        }
     }
 
     /// Records in the Raft log that an upload which guards its name has ended in the way that `step` describes. Does
