@@ -40,6 +40,10 @@ def resumes_other_part(outcome: Outcome, run: Run) -> bool:
     return outcome.scenario.job.task == "resume" and outcome.scenario.is_cut and run.export != outcome.runs[0].export
 
 
+def resumes_unnoted_upload(outcome: Outcome, _: Run) -> bool:
+    return outcome.scenario.name == "offsets resume" and outcome.scenario.is_cut and outcome.scenario.moment == "early"
+
+
 def never_closes(outcome: Outcome, _: Run) -> bool:
     return outcome.scenario.job.task == "unclosed"
 
@@ -94,6 +98,14 @@ KNOWN_FAULTS = [
         "The job has a new export, and resumes the interrupted upload of an earlier one.",
         "right if a collector has taken the incomplete file, else the same",
         resumes_other_part,
+    ),
+    KnownFault(
+        WRONG_SUCCESS,
+        "a job that resumes from its own count of bytes",
+        ["whole", "resumable"],
+        "The upload of a new file was interrupted in its first second. Zeros stand for the first bytes.",
+        "stores the file",
+        resumes_unnoted_upload,
     ),
     KnownFault(
         WRONG_SUCCESS,

@@ -112,7 +112,8 @@ class Play:
             case "slow":
                 self.line.slow_until = time.monotonic() + SLOW_SECONDS
             case "overlap":
-                running.append(self.start(job.command, self.make_export("b", self.scenario.export_bytes)))
+                export = self.make_export("b", self.scenario.export_bytes)
+                running.append(self.start(self.scenario.rival_job.command, export))
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     running[1].process.wait(2 * PAUSE_SECONDS)
 

@@ -26,8 +26,8 @@ class Job:
         return f"{self.program} {self.task}"
 
 
-def sftp(script: str) -> str:
-    return f'echo "{script}" | sftp {SSH_OPTIONS} -b - $LOGIN@127.0.0.1'
+def sftp(script: str, options: str = "") -> str:
+    return f'echo "{script}" | sftp {SSH_OPTIONS} {options} -b - $LOGIN@127.0.0.1'
 
 
 def curl(options: str, target: str = TARGET) -> str:
@@ -48,6 +48,16 @@ def rclone(options: str) -> str:
 
 def paramiko(task: str) -> Job:
     return Job("paramiko", task, f"{sys.executable} {Path(__file__).with_name('paramiko_job.py')} {task} {TARGET}")
+
+
+def by_offsets(task: str) -> Job:
+    return Job("offsets", task, f"{sys.executable} {Path(__file__).with_name('offset_job.py')} {task} {TARGET}")
+
+
+def on_shared_connection(program: str, options: str) -> Job:
+    master = f"ssh {SSH_OPTIONS} -f -N -M -S $HOME/master -o ControlPersist=5 $LOGIN@127.0.0.1"
+    put = sftp(f"put $EXPORT {TARGET}", f"-o ControlPath=$HOME/master {options}")
+    return Job(program, "put", f"[ -S $HOME/master ] || {master}; {put}")
 
 
 SCP = f"scp {SSH_OPTIONS} $EXPORT $LOGIN@127.0.0.1:{TARGET}"
@@ -73,5 +83,15 @@ JOBS = {
         Job("rclone", "put", rclone("--inplace")),
         Job("rclone", "temporary", rclone("")),
         *map(paramiko, ["put", "resume", "append", "temporary", "unclosed"]),
+    ]
+}
+# Only written scenarios use these.
+RARE_JOBS = {
+    str(job): job
+    for job in [
+        *map(by_offsets, ["append", "resume", "put"]),
+        on_shared_connection("multiplexed", ""),
+        # Small requests, one at a time, let an overlapping job finish first.
+        on_shared_connection("slow multiplexed", "-R 1 -B 1024"),
     ]
 }

@@ -3,7 +3,7 @@
 import random
 from dataclasses import dataclass
 
-from programs import JOBS, Job
+from programs import JOBS, RARE_JOBS, Job
 
 EXPORT_BYTES = 640_000
 SIZES = {"shorter": 160_000, "equal": EXPORT_BYTES, "longer": 800_000}
@@ -23,10 +23,16 @@ class Scenario:
     # The size of the next run's export. Without one, only a failed run is repeated.
     new_export: str = ""
     export_bytes: int = EXPORT_BYTES
+    # The name of the overlapping job, if it is another one.
+    rival_name: str = ""
 
     @property
     def job(self) -> Job:
-        return JOBS[self.name]
+        return (JOBS | RARE_JOBS)[self.name]
+
+    @property
+    def rival_job(self) -> Job:
+        return (JOBS | RARE_JOBS)[self.rival_name or self.name]
 
     @property
     def is_cut(self) -> bool:

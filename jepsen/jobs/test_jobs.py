@@ -1,5 +1,6 @@
 """Runs partners' jobs with real programs, and judges them by their exit codes and the files that arrive."""
 
+import itertools
 import os
 from collections import Counter
 from pathlib import Path
@@ -114,6 +115,43 @@ def test_overlapping_appends_lose_no_record(request, cluster, storage):
     ]
 
     assert_stored(play_all(cluster.site("whole", store), scenarios))
+
+
+@pytest.mark.parametrize("storage", ["encrypted", "s3"])
+def test_an_append_at_an_offset_costs_no_other_append_its_record(request, cluster, storage):
+    store = cluster.vault if storage == "encrypted" else request.getfixturevalue(storage)
+    scenarios = [
+        Scenario(name, old_file=size, trouble="overlap", moment="close", rival_name=rival_name)
+        for name, rival_name in itertools.product(["paramiko append", "offsets append"], repeat=2)
+        for size in ["", "shorter"]
+    ]
+
+    outcomes = play_all(cluster.site("whole", store), scenarios)
+
+    assert_none(one for one in outcomes if one.faults() or all(run.code != 0 for run in one.runs))
+
+
+@pytest.mark.parametrize("mode", [*MODES, "sshd"])
+def test_jobs_without_trunc_store_no_zeros_and_can_send_again(site_for, mode):
+    scenarios = [
+        Scenario(name, trouble="break", moment=moment)
+        for name in ["offsets resume", "offsets put"]
+        for moment in ["early", "late"]
+    ]
+
+    outcomes = play_all(site_for(mode), scenarios)
+
+    assert_none(one for one in outcomes if None in explanations(one) or is_stuck(one))
+
+
+@pytest.mark.parametrize("mode", ["whole", "resumable"])
+def test_jobs_on_one_connection_mix_no_files(site_for, mode):
+    scenarios = [
+        Scenario("slow multiplexed put", old_file=size, trouble="overlap", rival_name="multiplexed put")
+        for size in ["", "equal"]
+    ]
+
+    assert_stored(play_all(site_for(mode), scenarios))
 
 
 def test_the_manual_lists_the_known_faults():
