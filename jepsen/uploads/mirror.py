@@ -242,7 +242,8 @@ class Mirror:
             return Answer(False, reason="the upload has failed")
 
         # A version without changes need not bring a removed file back.
-        if step.verb == "close" and upload.held and upload.began_as_edit and upload.is_unchanged and self.may():
+        adds_nothing = upload.began_as_edit or (upload.replaces and upload.continues and not upload.beginning)
+        if step.verb == "close" and upload.held and adds_nothing and upload.is_unchanged and self.may():
             if not upload.handles:
                 upload.held, upload.state = [], "closed"
             return Answer()
@@ -274,11 +275,12 @@ class Mirror:
         return is_edit and step.verb in ["write", "ftruncate"] and not self.may()
 
     def may_lack_room(self, step: Step, upload: Upload) -> bool:
-        """Whether the quota may allow only an edit. The old file lends no room after a crash, or with another link."""
+        """Whether the quota may allow only an edit. The old file lends no room after a crash, with a link, or twice."""
         old = self.stored.get(upload.name)
         if not self.case.quota_bytes or not isinstance(old, bytes) or step.offset + step.size > len(old):
             return False
-        return self.has_crashed or self.reference.has_other_links(upload.name)
+        is_lent = any(one is not upload and one.replaces and one.held and one.handles for one in self.at(upload.name))
+        return self.has_crashed or is_lent or self.reference.has_other_links(upload.name)
 
     def is_open_twice(self, upload: Upload) -> bool:
         """Whether the session may have another handle on the file, under any name."""
@@ -295,6 +297,8 @@ class Mirror:
             if self.stored.get(upload.name) == "symlink":
                 self.reference.send(Step("A", "remove", name=upload.name))
             self.replay(upload, self.reference)
+            for one in self.at(upload.name):
+                one.has_lost_file |= bool(one.handles) and not one.held
 
         upload.held = []
         if upload.continues:
@@ -377,6 +381,11 @@ class Mirror:
         # With encryption, another size makes a new version, which the other hard links do not get.
         is_version = step.verb == "truncate" and self.case.has_versions
         if is_version and self.reference.has_other_links(name) and not self.may():
+            self.reference.detach(name)
+
+        # Once the name is free again, a replaced file looks like a removed one, which still takes writes.
+        is_lost = step.verb in RENAMES and self.is_stored(name) and any(one.has_lost_file for one in self.at(name))
+        if is_lost and self.may():
             self.reference.detach(name)
 
         self.reference.send(step)

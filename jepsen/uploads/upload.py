@@ -41,7 +41,9 @@ class Upload:
     is_overtaken: bool = False
     # Whether more than an edit in place has done so.
     is_replaced: bool = False
-    # Whether more than an append has done so, and whether anything has since the last write.
+    # Whether a published draft has taken the name of the file that this upload writes in place.
+    has_lost_file: bool = False
+    # Whether more than an append has changed the name, and whether anything has since the last write.
     has_other_rival: bool = False
     is_overtaken_since_write: bool = False
     # The most that the writes and sizes can have added.
@@ -124,7 +126,8 @@ class Upload:
 
     @property
     def holds_turn(self) -> bool:
-        return self.is_append and self.opening.handle in self.handles
+        writes_at_offset = self.start is not None and not self.has("creat") and not self.has("trunc")
+        return (self.is_append or writes_at_offset) and self.opening.handle in self.handles
 
     @property
     def is_resumable(self) -> bool:

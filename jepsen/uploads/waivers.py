@@ -87,16 +87,17 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
         return None
     if name != step.name and (step.session, step.name) in mirror.outdated and mirror.at(step.name):
         return "no resume follows a symlink that has taken its name"
-    if (
-        "append" in step.flags
-        and mirror.case.has_versions
-        and any(one.holds_turn for one in mirror.uploads.values() if name in [one.name, one.opening.name])
-    ):
+    if "append" in step.flags and must_queue(name, None, mirror):
         return "with versions, an append fails at OPEN if an earlier one stays open"
     lengths = [size for one in earlier for size in one.kept_sizes] or [len(mirror.stored.get(name, ""))]
     if step.offset and step.offset not in lengths:
         return "REST needs the exact length"
     return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
+
+
+def must_queue(name: str, upload: Upload | None, mirror: Mirror) -> bool:
+    others = [one for one in mirror.uploads.values() if one is not upload and name in [one.name, one.opening.name]]
+    return mirror.case.has_versions and any(one.holds_turn for one in others)
 
 
 def has_no_place(name: str, mirror: Mirror) -> bool:
@@ -119,6 +120,9 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
         return "an edit fails if its file was replaced or removed"
     if upload.has("trunc") and not upload.has("excl"):
         return None
+
+    if not upload.has("append") and must_queue(upload.name, upload, mirror):
+        return "with versions, a write at an offset fails if an earlier append stays open"
 
     can_merge = upload.is_whole or (is_new and upload.only_appends and mirror.is_stored(upload.name))
     if upload.held and upload.is_overtaken and (has_versions or not can_merge):
@@ -160,14 +164,20 @@ def is_owed(step: Step, mirror: Mirror) -> bool:
     if upload and step.verb == "close":
         has_grown = upload.end > (0 if upload.has("append") else len(upload.beginning))
         must_cover = upload.is_overlay and not upload.continues
-        return upload.is_whole or (upload.is_sequential and has_grown and not must_cover)
+        # Parallel writers may still fill a gap, so only CLOSE can refuse it.
+        has_gap = not upload.has("append") and (upload.start or 0) > len(upload.beginning)
+        return upload.is_whole or (upload.is_sequential and has_grown and not must_cover and not has_gap)
 
     if is_outdated or not all(one.is_resumable for one in obstacles):
+        return False
+
+    size = mirror.sizes.get((step.session, name))
+    # An append may still ask its handle for the size, so its first WRITE gets the refusal.
+    if upload and upload.has("append") and upload.start is None and size is None:
         return False
     if upload:
         return step.verb == "write" and step.offset == (upload.end or len(upload.beginning)) and upload.is_sequential
 
-    size = mirror.sizes.get((step.session, name))
     if size is None:
         return step.flags in ["write", "write,creat"]
     # FTP clients send STOR after a SIZE that has failed.
