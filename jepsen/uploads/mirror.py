@@ -242,8 +242,7 @@ class Mirror:
             return Answer(False, reason="the upload has failed")
 
         # A version without changes need not bring a removed file back.
-        adds_nothing = upload.began_as_edit or (upload.replaces and upload.continues and not upload.beginning)
-        if step.verb == "close" and upload.held and adds_nothing and upload.is_unchanged and self.may():
+        if step.verb == "close" and upload.held and upload.began_as_edit and upload.is_unchanged and self.may():
             if not upload.handles:
                 upload.held, upload.state = [], "closed"
             return Answer()
@@ -383,11 +382,6 @@ class Mirror:
         if is_version and self.reference.has_other_links(name) and not self.may():
             self.reference.detach(name)
 
-        # Once the name is free again, a replaced file looks like a removed one, which still takes writes.
-        is_lost = step.verb in RENAMES and self.is_stored(name) and any(one.has_lost_file for one in self.at(name))
-        if is_lost and self.may():
-            self.reference.detach(name)
-
         self.reference.send(step)
         if step.verb == "remove":
             if self.unfinished(step.session, name):
@@ -429,7 +423,8 @@ class Mirror:
     def follow_rename(self, name: str, target: str) -> None:
         for upload in self.at(name):
             if upload.handles and not upload.held:
-                upload.name = target
+                # Once the name is free again, a replaced file looks like a removed one, which still takes writes.
+                upload.name = "" if upload.has_lost_file and self.may() else target
         for upload in self.below(name):
             upload.is_overtaken = upload.is_replaced = True
             upload.is_overtaken_since_write = upload.has_other_rival = True

@@ -230,8 +230,12 @@ async fn who_may_not_download_resumes_but_cannot_read_what_is_kept() {
     let second = town.session(1).await;
     assert_eq!(size(&second, "/f").await, Some(4));
     let to_read = second.session().open(b"/f", OpenFlags { read: true, truncate: false, ..WRITE }, SetStat::default());
-    assert!(matches!(to_read.await, Err(FileError::NotAllowed("download"))));
-    append(second.session(), b"two").await.unwrap().close().await.unwrap();
+    let file = to_read.await.unwrap();
+
+    assert!(matches!(file.read(0, 4).await, Err(FileError::Invalid(why)) if why.contains("not open for reading")));
+    file.write(4, b"two".to_vec().into()).await.unwrap();
+    assert!(file.read(0, 4).await.is_err());
+    file.close().await.unwrap();
     assert_eq!(town.on_disk("f").unwrap(), b"one two");
 }
 

@@ -18,11 +18,16 @@ impl Upload {
     /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's
     /// earlier uploads to that name. Call it before replying to the client.
     pub async fn note_replacement(&self, mount: &Mount) -> Result<(), FileError> {
+        let own = self.note_name();
+        let resumes = mount.resumes();
+
+        // A later replacement may have ended this upload's note. The name would then be left without any.
+        if resumes.own_notes(&mount.session.state(), |noted| noted.file == own).is_empty() {
+            self.guards_name.store(false, Ordering::Release);
+        }
         self.add_note(mount).await?;
 
         let target = self.noted_target();
-        let own = self.note_name();
-        let resumes = mount.resumes();
         resumes.end_notes(|at| at.covers(&target), |noted| noted.file != own && resumes.sees(noted)).await.map(drop)
     }
 
