@@ -161,10 +161,10 @@ def test_a_hooks_encrypted_file_does_not_undo_another_upload(cluster, user_on):
     user.client().write("f", b"old ")
     file = user.client().open("f", "a", 0)
     file.write(b"late")
-    user.client().write("f", b"first", "r+", at=4)
+    user.client().write("f", b"new")
 
     pytest.raises(OSError, file.sftp.finish, file)
-    assert user.client().read("f") == b"old first"
+    assert user.client().read("f") == b"new"
 
 
 def test_a_hook_may_take_an_append_that_was_overtaken(cluster, user_on, tmp_path):
