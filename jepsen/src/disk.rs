@@ -313,7 +313,11 @@ impl Disk {
         self.be_slow();
         let mut inner = self.lock();
         inner.syncs += 1;
-        if inner.failing > 0 {
+
+        let has_length = |length| {
+            inner.node(ino).is_ok_and(|node| matches!(&node.body, Body::File { bytes, .. } if bytes.len() == length))
+        };
+        if inner.failing > 0 && inner.failing_length.is_none_or(has_length) {
             inner.failing -= 1;
             if let Body::File { dirty, .. } = &mut inner.node_mut(ino)?.body {
                 dirty.clear();
@@ -367,7 +371,17 @@ impl Disk {
 
     /// Makes the next `times` file syncs fail. Returns the number of failures that were still pending.
     pub fn fail_syncs(&self, times: u32) -> u32 {
-        std::mem::replace(&mut self.lock().failing, times)
+        let mut inner = self.lock();
+        inner.failing_length = None;
+        std::mem::replace(&mut inner.failing, times)
+    }
+
+    /// Makes the next sync of a file of this length fail. After a fault a node writes trial files, and one of those
+    /// could otherwise take the failure that is meant for an upload.
+    pub fn fail_sync_of(&self, length: usize) {
+        let mut inner = self.lock();
+        inner.failing_length = Some(length);
+        inner.failing = 1;
     }
 
     /// Adds a delay to every write and sync.

@@ -28,6 +28,8 @@ pub(super) struct Inner {
     pub(super) journal: Vec<Change>,
     /// The number of upcoming syncs that will fail.
     pub(super) failing: u32,
+    /// The length of the only files whose syncs count for that.
+    pub(super) failing_length: Option<usize>,
     /// The kernel's reference count of each inode.
     pub(super) held: BTreeMap<Ino, u64>,
     pub(super) slow: Duration,

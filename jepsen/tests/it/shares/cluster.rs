@@ -84,13 +84,13 @@ async fn what_was_lost_is_said(lab: &Lab, share: &Share) {
     lab.user("told", 0, 0, 0).await.unwrap();
     let session = Sftp::login(lab.sftp_port(1), "told").await.unwrap().expect("login");
     let disk = share.lines[0].disk();
-    disk.fail_syncs(1);
+    disk.fail_sync_of(1000);
     assert!(matches!(session.upload("/file", 1000, 1000).await, Upload::Refused(_)), "broken promise P5");
     assert!(session.raw.stat("/file").await.is_err(), "broken promise P5: it got no name");
     assert!(matches!(session.upload("/file", 1000, 1000).await, Upload::Stored));
     let in_place = session.raw.open("/file", OpenFlags::WRITE, FileAttributes::empty()).await.unwrap().handle;
     session.raw.write(&in_place, 0, pattern(0, 1000)).await.unwrap();
-    disk.fail_syncs(1);
+    disk.fail_sync_of(1000);
     assert!(session.raw.close(in_place).await.is_err(), "broken promise P5");
     assert_eq!(disk.fail_syncs(0), 0);
 }

@@ -120,7 +120,7 @@ async fn fail_an_upload(lab: &Lab, share: &Share, session: &Sftp, path: &str, fa
     let line = &share.lines[0];
     match fault {
         Fault::FullShare => line.disk().be_full(true),
-        Fault::LostPages => _ = line.disk().fail_syncs(1),
+        Fault::LostPages => line.disk().fail_sync_of(2 * CHUNK as usize),
         Fault::AtPublishing => _ = line.fail_changes(0..1),
         Fault::BrokenMount => _ = line.fail_changes(0..u32::MAX),
     }
