@@ -297,7 +297,8 @@ class Mirror:
                 self.reference.send(Step("A", "remove", name=upload.name))
             self.replay(upload, self.reference)
             for one in self.at(upload.name):
-                one.has_lost_file |= bool(one.handles) and not one.held
+                writes_in_place = not one.held or (one.began_empty and one.opened_early)
+                one.has_lost_file |= bool(one.handles) and writes_in_place and one is not upload
 
         upload.held = []
         if upload.continues:
@@ -422,9 +423,11 @@ class Mirror:
 
     def follow_rename(self, name: str, target: str) -> None:
         for upload in self.at(name):
-            if upload.handles and not upload.held:
-                # Once the name is free again, a replaced file looks like a removed one, which still takes writes.
-                upload.name = "" if upload.has_lost_file and self.may() else target
+            # Once the name is free again, a replaced file looks like a removed one, which still takes writes.
+            if upload.handles and upload.has_lost_file and self.may():
+                upload.name = ""
+            elif upload.handles and not upload.held:
+                upload.name = target
         for upload in self.below(name):
             upload.is_overtaken = upload.is_replaced = True
             upload.is_overtaken_since_write = upload.has_other_rival = True
