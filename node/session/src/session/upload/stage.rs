@@ -61,7 +61,7 @@ pub(crate) async fn stage(
     }
 }
 
-/// Reserves the quota for a copy of `file`, and begins its upload.
+/// Reserves the quota for a copy of `file`, and begins its upload. The copy gets the mode of `file`.
 pub(crate) async fn stage_copy(
     mount: &Mount,
     change: &Change<'_>,

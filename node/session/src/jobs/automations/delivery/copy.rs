@@ -13,8 +13,8 @@ use crate::rules::patterns::path_below;
 use crate::rules::rights::RightsGuard;
 use crate::session::mount::Change;
 use crate::session::upload::Upload;
-use crate::session::upload::stage::stage_copy;
-use crate::{FileError, OpenFlags, VPath};
+use crate::session::upload::stage::{NEW_FILE_MODE, stage_copy};
+use crate::{FileError, FileStat, OpenFlags, VPath};
 
 impl Delivery<'_> {
     /// Stores a copy. It has its name already, unless the result names a hidden copy.
@@ -57,7 +57,10 @@ impl Delivery<'_> {
         let work = mount.begin().await?;
         let change = mount.begin_change(&work).await?;
         let rights = RightsGuard::new(&work.guard, mount.user()?, &[]);
-        let upload = stage_copy(mount, &change, &rights, &name, &found.file, false).await?;
+
+        // The source has its sender's mode. With a mode such as 600, the target's readers could not open the copy.
+        let like_new = FileStat { mode: NEW_FILE_MODE, ..found.file };
+        let upload = stage_copy(mount, &change, &rights, &name, &like_new, false).await?;
 
         let draft = Draft { target, change: &change, upload: &upload };
         let mut publication = target.publication(leg, &name, upload.staged().inode(), None);
