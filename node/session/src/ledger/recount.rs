@@ -20,6 +20,10 @@ const IDLE_WAIT: Duration = Duration::from_secs(15);
 const MIN_COOLDOWN: Duration = Duration::from_secs(60);
 const MAX_COOLDOWN: Duration = Duration::from_secs(6 * 3_600);
 const COOLDOWN_FACTOR: u32 = 10;
+/// The minimum pause after a usage scan before an automation's job may request another.
+const MIN_JOB_COOLDOWN: Duration = Duration::from_secs(3);
+/// The part of a scan's duration that passes in timers. It costs nothing, so it does not lengthen a job's pause.
+const SCAN_LATENCY: Duration = Duration::from_secs(5);
 /// The number of schedule checks per scan interval.
 const SCHEDULE_STEPS: u32 = 100;
 
@@ -32,6 +36,7 @@ struct Recount {
     wanted: Option<Request>,
     submitted_at: Option<Instant>,
     cooldown_until: Option<Instant>,
+    job_cooldown_until: Option<Instant>,
 }
 
 struct Request {
@@ -53,12 +58,31 @@ impl Recount {
         self.submitted_at.is_some() || self.cooldown_until.is_some_and(|until| Instant::now() < until)
     }
 
+    /// Begins the pauses if the requested scan has ended.
+    fn note_end(&mut self, row: &Account) {
+        let Some(asked_at) = self.submitted_at.take_if(|_| !row.asked) else { return };
+        let until =
+            |duration: Duration, least| Instant::now() + (duration * COOLDOWN_FACTOR).clamp(least, MAX_COOLDOWN);
+
+        self.cooldown_until = Some(until(asked_at.elapsed(), MIN_COOLDOWN));
+        self.job_cooldown_until = Some(until(asked_at.elapsed().saturating_sub(SCAN_LATENCY), MIN_JOB_COOLDOWN));
+    }
+
+    /// Returns whether a job may request a scan now. If so, the scan counts as requested.
+    fn take_jobs_turn(&mut self) -> bool {
+        let is_resting = self.job_cooldown_until.is_some_and(|until| Instant::now() < until);
+        if is_resting || self.submitted_at.is_some() {
+            return false;
+        }
+
+        self.submitted_at = Some(Instant::now());
+        true
+    }
+
     /// Takes the account's pending scan request if it should be submitted now, and returns the reason for that scan.
     fn poll(&mut self, row: &Account) -> Option<RecountCause> {
-        if let Some(asked_at) = self.submitted_at.take_if(|_| !row.asked) {
-            self.cooldown_until =
-                Some(Instant::now() + (asked_at.elapsed() * COOLDOWN_FACTOR).clamp(MIN_COOLDOWN, MAX_COOLDOWN));
-        }
+        self.note_end(row);
+
         // A count is also negative for a moment when a credit overtakes the settlement of its upload.
         self.wanted.take_if(|wanted| {
             (row.scan_committed > wanted.last_scan && !row.marked)
@@ -127,6 +151,17 @@ impl Ledger {
         };
         is_due && self.inner.submit_recount(account, RecountCause::UncreditedRemoval).await
     }
+
+    /// Requests a usage scan at once for an automation's job that lacks room, unless one has just run. Returns whether a
+    /// scan is now under way.
+    pub(crate) async fn recount_for_job(&self, account: AccountId) -> bool {
+        if self.inner.cluster.state().account(account).is_some_and(|row| row.asked) {
+            return true;
+        }
+
+        let is_due = self.inner.recounts.all().entry(account).or_default().take_jobs_turn();
+        is_due && self.inner.submit_recount(account, RecountCause::Refusal).await
+    }
 }
 
 impl Inner {
@@ -185,5 +220,23 @@ mod tests {
             sleep(Duration::from_secs(1)).await;
         }
         assert_eq!(asked, [0, 61, 122]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_job_gets_its_next_scan_soon_after_a_short_one_and_late_after_a_long_one() {
+        let row = Account::new(AccountId(1), Root::new(StorageName::parse("files").unwrap(), "a").unwrap(), 1);
+
+        for (scan_seconds, rest_seconds) in [(2, 3), (25, 200)] {
+            let mut recount = Recount::default();
+            assert!(recount.take_jobs_turn());
+            sleep(Duration::from_secs(scan_seconds)).await;
+            assert!(!recount.take_jobs_turn());
+
+            recount.poll(&row);
+            sleep(Duration::from_secs(rest_seconds - 1)).await;
+            assert!(!recount.take_jobs_turn());
+            sleep(Duration::from_secs(1)).await;
+            assert!(recount.take_jobs_turn());
+        }
     }
 }

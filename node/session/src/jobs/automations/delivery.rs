@@ -34,6 +34,8 @@ const NO_LINKS: &str = "an automation follows no symlink";
 pub(super) enum Stop {
     /// The cause may pass, and the job is retried.
     Passing(String),
+    /// A quota has no room for the file, and the job is retried.
+    NoRoom(String),
     /// A client or another program writes the file, and the job is retried.
     BeingWritten(String),
     Final(Outcome, String),
@@ -48,6 +50,7 @@ impl Stop {
     fn on_the_way(self, to: &Destination) -> Stop {
         match self {
             Stop::Passing(why) => Stop::Passing(format!("{why} (on the way to {to})")),
+            Stop::NoRoom(why) => Stop::NoRoom(format!("{why} (on the way to {to})")),
             Stop::Final(Outcome::Failed, why) => Stop::failed(format!("{why} (on the way to {to})")),
             other => other,
         }
@@ -60,9 +63,8 @@ impl From<FileError> for Stop {
         use VfsError::{BeingWritten, Fenced, Io, Made, NoSpace, Stale, Stopped, StorageRefused, Taken};
         match error {
             // The next attempt looks at the names again.
-            NotFound | Exists | QuotaExceeded(_) | Unavailable(_) | SessionOver(_) | UploadFailed(_) => {
-                Stop::Passing(error.to_string())
-            }
+            NotFound | Exists | Unavailable(_) | SessionOver(_) | UploadFailed(_) => Stop::Passing(error.to_string()),
+            QuotaExceeded(_) => Stop::NoRoom(error.to_string()),
             Storage(BeingWritten) => Stop::BeingWritten("the file is being written".into()),
             Storage(NoSpace | Stale | Io(_) | StorageRefused(_) | Stopped(_) | Fenced | Made(_) | Taken { .. }) => {
                 Stop::Passing(error.to_string())

@@ -134,6 +134,7 @@ impl Files {
                 (outcome, String::new())
             }
             Err(Stop::Passing(reason)) => return Err(Delay::failure(reason)),
+            Err(Stop::NoRoom(reason)) => return Err(Delay { cause: Cause::NoRoom, reason }),
             Err(Stop::BeingWritten(reason)) => return Err(Delay { cause: Cause::BeingWritten, reason }),
             Err(Stop::Final(Outcome::Gone | Outcome::Replaced, reason)) if !has_vanished => {
                 return Err(Delay { cause: Cause::Vanished, reason });
@@ -269,16 +270,16 @@ async fn resolve_doubt(run: &Run, automation: &Automation, user: Option<&User>) 
         Standing::SetAside | Standing::InDoubt => true,
         Standing::GivenUp | Standing::Delivered | Standing::Unknown | Standing::Unfinished => false,
     };
-    let left = Vec::from_iter(found.files.iter().filter(lacks_job));
-    let Some(newest) = left.last() else { return unresolved.filter(|_| found.is_cut_short) };
+    // The newest files may be uploads that run right now. So the notice names the oldest, and gives no count.
+    let Some(oldest) = found.files.iter().find(lacks_job) else { return unresolved.filter(|_| found.is_cut_short) };
 
     // The file may be another user's, or one whose upload the node has not finished.
-    let named = match newest.standing {
+    let named = match oldest.standing {
         Standing::Shared => String::new(),
-        _ => format!(", such as {}", text::path(&newest.report.event.path)),
+        _ => format!(", such as {}", text::path(&oldest.report.event.path)),
     };
     let advice = "check that they are complete, and see `automation run --dry-run`";
-    Some(format!("{DOUBT}, and files have no job: {}{named}; {advice}", left.len()))
+    Some(format!("{DOUBT}, and files have no job{named}; {advice}"))
 }
 
 /// Returns whether the file of a failed job may still be there.

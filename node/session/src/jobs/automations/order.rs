@@ -14,6 +14,8 @@ use tokio::time::Instant;
 pub(super) use self::holds::{ALL_FOLDERS, Holds, folders_above};
 
 const MAX_PAUSE: Duration = Duration::from_secs(300);
+/// Nothing announces that a full target has been emptied, so its jobs look more often.
+const MAX_PAUSE_FOR_ROOM: Duration = Duration::from_secs(20);
 /// The time before a missing file is looked for again. The event of its rename may still be on its way.
 pub(super) const SECOND_LOOK: Duration = Duration::from_secs(2);
 
@@ -37,6 +39,8 @@ pub(super) enum Cause {
     Failure,
     /// The receiver has asked for this pause.
     Busy(Duration),
+    /// A quota has no room for the file.
+    NoRoom,
     BeingWritten,
     /// An attempt has not found the file.
     Vanished,
@@ -102,6 +106,7 @@ impl Job {
         let pause = match delay.cause {
             Cause::Vanished => SECOND_LOOK,
             Cause::Busy(asked) => asked.max(backoff),
+            Cause::NoRoom => backoff.min(MAX_PAUSE_FOR_ROOM),
             _ => backoff,
         };
 
@@ -242,6 +247,18 @@ mod tests {
 
     fn delay(order: &mut Order, job: u64, cause: Cause) {
         order.get_mut(job).unwrap().retry_later(Delay { cause, reason: String::new() });
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_job_that_has_long_lacked_room_is_tried_before_one_that_has_failed_as_often() {
+        let mut order = three_jobs();
+        for _ in 0..10 {
+            delay(&mut order, 1, Cause::NoRoom);
+            delay(&mut order, 2, Cause::Failure);
+        }
+
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!([1, 2].map(|job| order.get(job).unwrap().may_start()), [true, false]);
     }
 
     /// Returns an order whose jobs have the numbers 1, 2, 3 and so on.

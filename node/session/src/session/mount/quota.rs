@@ -7,6 +7,7 @@ use flotilla_model::Amount;
 use flotilla_model::command::RecountCause;
 
 use super::Mount;
+use crate::RequestSource;
 use crate::files::FileError;
 use crate::ledger::{Charge, LimitBalance};
 use crate::session::Work;
@@ -49,12 +50,7 @@ impl Mount {
         files: u64,
     ) -> Result<(), FileError> {
         self.session.services.captures.wait_until_measured(self.account_id).await;
-        // A `pre-delete` hook may have moved files out of the home.
-        let has_hook = self.config().actions.as_ref().is_some_and(|actions| actions.on.contains("pre-delete"));
-        if (has_hook || self.session.services.ledger.has_uncredited_removal(self.account_id))
-            && !charge.raise_if_free(bytes, files, &work.guard).await
-            && self.session.services.ledger.recount_now(self.account_id).await
-        {
+        if self.scans_for_room(work, charge, bytes, files).await {
             self.session.await_state(|state| state.account(self.account_id).is_none_or(|row| !row.asked)).await;
         }
         for _ in 0..EVICTION_ROUNDS {
@@ -74,6 +70,22 @@ impl Mount {
             }
         }
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
+    }
+
+    /// Requests a usage scan at once if room is short, and files may have left without a credit. Returns whether to wait
+    /// for that scan.
+    async fn scans_for_room(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> bool {
+        let ledger = &self.session.services.ledger;
+        // Other programs take the files from an automation's target.
+        let is_job = RequestSource::current() == RequestSource::Automation;
+        // A `pre-delete` hook may have moved files out of the home.
+        let has_hook = self.config().actions.as_ref().is_some_and(|actions| actions.on.contains("pre-delete"));
+
+        let may_be_overcounted = is_job || has_hook || ledger.has_uncredited_removal(self.account_id);
+        if !may_be_overcounted || charge.raise_if_free(bytes, files, &work.guard).await {
+            return false;
+        }
+        ledger.recount_now(self.account_id).await || is_job && ledger.recount_for_job(self.account_id).await
     }
 
     /// Requests a usage scan after the removal of a file whose quota cannot be freed directly (protocol rule 7.4).
