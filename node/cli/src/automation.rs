@@ -210,6 +210,7 @@ fn show(automation: v1::Automation) -> Output {
     let mut status = automation.status.clone().unwrap_or_default();
     let mut text = failures(&automation.name, &status);
 
+    let waiting = std::mem::take(&mut status.waiting);
     let recent = std::mem::take(&mut status.recent);
     status.failures.clear();
     let mut fields = to_json(v1::Automation { status: None, ..automation });
@@ -221,6 +222,9 @@ fn show(automation: v1::Automation) -> Output {
     }
 
     text += &super::output::Data::One(fields).text(Format::Table);
+    if !waiting.is_empty() {
+        text += &format!("\n{}", outcomes(&waiting));
+    }
     if !recent.is_empty() {
         text += &format!("\n{}", outcomes(&recent));
     }

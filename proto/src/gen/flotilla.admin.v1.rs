@@ -4249,6 +4249,12 @@ pub struct AutomationStatus {
     /// Whether a restore has disabled it, and nobody has enabled or disabled it since. It still queues jobs.
     #[prost(bool, tag = "14")]
     pub stopped_by_restore: bool,
+    /// The oldest 20 owed copies, moves and calls that are not stuck, each with its file. Lists omit them.
+    #[prost(message, repeated, tag = "15")]
+    pub waiting: ::prost::alloc::vec::Vec<AutomationOutcome>,
+    /// The owed jobs that are mails. These normally wait for their digest.
+    #[prost(uint64, tag = "16")]
+    pub owed_mails: u64,
 }
 /// What an automation has reported, or would have.
 #[derive(serde::Serialize, schemars::JsonSchema)]

@@ -84,6 +84,8 @@ async fn list(cx: Arc<Context>) -> Outcome {
 
 fn state(one: &Automation) -> Markup {
     let status = one.status.clone().unwrap_or_default();
+    let waiting = status.owed.saturating_sub(status.owed_mails);
+
     html! {
         @if status.stopped_by_restore { (ui::pill(Tone::Bad, "Stopped by a restore")) " " }
         @else if one.disabled { (ui::pill(Tone::Soft, "Disabled")) " " }
@@ -92,7 +94,7 @@ fn state(one: &Automation) -> Markup {
         @if status.given_up > 0 { (ui::pill(Tone::Bad, format!("{} given up", ui::count(status.given_up)))) " " }
         @for name in &status.removed_users { (ui::pill(Tone::Warn, format!("{name} was removed"))) " " }
         @if status.missed > 0 { (ui::pill(Tone::Bad, format!("{} missed", ui::count(status.missed)))) " " }
-        @if status.owed > 0 { (ui::pill(Tone::Soft, format!("{} waiting", ui::count(status.owed)))) }
+        @if waiting > 0 { (ui::pill(Tone::Soft, format!("{} waiting", ui::count(waiting)))) }
         @else if !one.disabled && status.given_up + status.missed == 0 { (ui::pill(Tone::Good, "Active")) }
     }
 }
@@ -135,6 +137,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
             dt { "State" } dd { (state(&one)) }
             @if !status.problem.is_empty() { dt { "Waits because" } dd { (ui::text(&status.problem)) } }
             @if status.next_due_at > 0 { dt { "Next deadline" } dd { (ui::time(status.next_due_at)) } }
+            @if status.owed_mails > 0 { dt { "Not mailed yet" } dd { (ui::plural(status.owed_mails, "notice")) } }
             @if status.next_mail_at > 0 { dt { "Next mail" } dd { (ui::time(status.next_mail_at)) } }
             @for node in &status.runners { dt { "Runs on" } dd { "Node " (node) } }
             @for refusal in &status.refused_addresses { dt { "Could not mail" } dd { (ui::text(refusal)) } }
@@ -142,7 +145,9 @@ async fn show(cx: Arc<Context>) -> Outcome {
         @if status.recent.is_empty() { (ui::empty(Icon::Clock, "No outcome yet", "", "")) }
         @else { (outcomes(&cx, status.recent.iter())) }
     };
-    let work = html! { div.stack { (failures_card(&cx, &one.name, &status)) (ui::card("Last outcomes", "", work)) } };
+    let work = html! { div.stack {
+        (failures_card(&cx, &one.name, &status)) (waiting_card(&cx, &status.waiting)) (ui::card("Last outcomes", "", work))
+    } };
     // A live page would search the history again each second.
     let main = match cx.visit.query.has("test") || cx.visit.query.has("event") {
         true => html! { (test(&cx, &one.name).await) (work) },
@@ -156,6 +161,22 @@ async fn show(cx: Arc<Context>) -> Outcome {
         }
     };
     Ok(Page::new(one.name.clone(), content).into())
+}
+
+/// Lists the oldest waiting jobs, if there are any.
+fn waiting_card(cx: &Context, waiting: &[AutomationOutcome]) -> Markup {
+    if waiting.is_empty() {
+        return html! {};
+    }
+
+    let rows = html! { @for one in waiting {
+        tr {
+            td { (one.job) } td.wide { @if one.timestamp > 0 { (ui::time(one.timestamp)) } }
+            td { @if !one.username.is_empty() { (cx.user_link(&one.username)) } } td.prose { (ui::text(details(one))) }
+        }
+    } };
+    let columns = [("Job", ""), ("Since", "wide"), ("User", ""), ("Details", "")];
+    ui::card("Waiting", html! { small { "Oldest first" } }, ui::table("Waiting jobs", &columns, rows))
 }
 
 /// Lists the stuck and the given-up jobs, if there are any.
@@ -266,7 +287,8 @@ async fn dismiss(cx: Arc<Context>) -> Outcome {
         "" => (format!("Dismiss the given-up jobs of {name}?"), "--all"),
         job => (format!("Dismiss the job {job} of {name}?"), job),
     };
-    let text = "A dismissed job can never be sent again. Its file and its events stay, and later jobs go on.";
+    let text = "A dismissed job cannot be resent. Its file and its events stay, and later jobs go on. \
+        The command `flotilla automation run` gives a file that is still there a new job.";
     Ok(cx.ask(question(title, text, &["automation", "dismiss", name, jobs], "Dismiss")))
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_archive::text;
+use flotilla_archive::{History, text};
 use flotilla_model::{Automation, JobState, Queue, State, Trigger, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_session::events::notices::Notice;
@@ -15,6 +15,7 @@ use crate::service::request::request_context;
 
 const MAX_GIVEN_UP_SHOWN: usize = 100;
 const MAX_REFUSED_SHOWN: usize = 100;
+const MAX_WAITING_SHOWN: usize = 20;
 const MAX_RECENT: usize = 20;
 
 pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
@@ -46,6 +47,7 @@ pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
             .into_iter()
             .collect(),
         owed: state.job_count(&id, JobState::Pending),
+        owed_mails: state.jobs(&id, Queue::Mail, JobState::Pending).count() as u64,
         given_up: state.job_count(&id, JobState::GivenUp),
         stuck: state.job_count(&id, JobState::Stuck),
         refused_addresses: refused.map(|refused| format!("{}: {}", refused.address, refused.reason)).collect(),
@@ -74,6 +76,31 @@ pub(super) fn outcome(Notice { at_ms, outcome, report, .. }: Notice) -> v1::Auto
     }
 }
 
+/// Describes the oldest pending copies, moves and calls. The stuck ones are among the failures.
+async fn waiting(history: &History, state: &Arc<State>, row: &Automation) -> Vec<v1::AutomationOutcome> {
+    let id = row.id();
+    let mut jobs = Vec::new();
+    for queue in [Queue::Files, Queue::Call] {
+        let pending = state.jobs(&id, queue, JobState::Pending);
+        let not_stuck = pending.filter(|job| !state.has_job(&id, queue, JobState::Stuck, *job));
+        jobs.extend(not_stuck.take(MAX_WAITING_SHOWN).map(|job| (job, queue)));
+    }
+    jobs.sort_by_key(|(job, _)| *job);
+
+    let mut waiting = Vec::new();
+    for (job, queue) in jobs.into_iter().take(MAX_WAITING_SHOWN) {
+        let cause = history.get(state, job).await.and_then(|event| Notice::of(&row.spec, &event));
+        let reason = if queue == Queue::Call { "the call waits".to_owned() } else { String::new() };
+        waiting.push(v1::AutomationOutcome {
+            outcome: "waiting".into(),
+            job,
+            reason,
+            ..outcome(cause.unwrap_or_default())
+        });
+    }
+    waiting
+}
+
 pub(super) fn warn_of_dropped(state: &State, row: &Automation) {
     if let count @ 1.. = state.job_count(&row.id(), JobState::Pending) {
         request_context::warn(format!("its pending jobs are dropped: {count}"));
@@ -96,6 +123,7 @@ impl Service {
         status.given_up_jobs =
             std::collections::BTreeSet::from_iter(given_up).into_iter().take(MAX_GIVEN_UP_SHOWN).collect();
         status.failures = failures::of(&history, state, row).await;
+        status.waiting = waiting(&history, state, row).await;
         let mut recent = Queue::ALL.map(|queue| state.queue(row, queue).recent).concat();
         recent.sort_unstable();
         for number in recent.into_iter().rev().take(MAX_RECENT) {
