@@ -218,7 +218,7 @@ def test_a_store_reports_its_doubt_and_only_a_resend_repeats_the_file(cluster, s
     assert (user.files(), inbox.files()) == ({}, {"a.csv": 5})
 
 
-def test_run_does_not_repeat_the_copy_of_a_dismissed_job(user):
+def test_run_delivers_a_dismissed_order_and_warns_of_its_second_copy(user):
     inbox = Share(user.cluster, quota_size=1)
     orders = Automation(user, f"--path /in --copy-to /sent --move-to folder:{inbox.name} --after 0s")
     client = user.client()
@@ -226,11 +226,14 @@ def test_run_does_not_repeat_the_copy_of_a_dismissed_job(user):
     client.write("in/a", b"order")
     orders.await_problem("quota")
 
-    (firing,) = orders.cli("test")["firings"]
-    orders.cli("dismiss", firing["job"])
+    (waiting,) = orders.status()["waiting"]
+    orders.cli("dismiss", waiting["job"])
+    user.cluster.cli("folder", "update", inbox.name, "--quota-size", "1MiB")
     answer = orders.cli("run")
 
-    assert (answer["count"], f"left out: /in/a of {user.name}" in str(answer["warnings"])) == (0, True)
+    assert (answer["count"], f"second copy: /in/a of {user.name}" in str(answer["warnings"])) == (1, True)
+    soon(lambda: orders.status()["owed"] == 0)
+    assert (inbox.files(), [name.split("/")[0] for name in user.files()]) == ({"a": 5}, ["sent", "sent"])
 
 
 def test_an_appended_file_leaves_a_drop_box_that_only_its_partner_fills(cluster):

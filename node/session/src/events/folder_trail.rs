@@ -27,10 +27,17 @@ pub(crate) struct FolderTrail {
     paths: HashMap<Vec<u8>, PathTrail>,
     /// The versions that each automation has delivered, by inode. Each has the second of its outcome.
     delivered: HashMap<(Name, u64), (FileVersion, i64)>,
-    /// The jobs that have ended in doubt, or without success after they had stored a copy. Each has its last outcome.
-    unfinished_jobs: HashMap<(Name, u64), Outcome>,
+    /// The jobs that have ended in doubt, or without success after they had stored a copy.
+    unfinished_jobs: HashMap<(Name, u64), UnfinishedJob>,
     /// The wall time in ms at which each file event was logged, by its number.
     times: HashMap<u64, u64>,
+}
+
+#[derive(Default)]
+struct UnfinishedJob {
+    last_outcome: Outcome,
+    /// Whether any of its attempts may have brought the file to the move's target.
+    may_have_moved: bool,
 }
 
 #[derive(Default)]
@@ -110,7 +117,9 @@ impl FolderTrail {
             if matches!(report.outcome, Outcome::Copied | Outcome::Moved) {
                 self.unfinished_jobs.remove(&job);
             } else if has_stored || report.outcome == Outcome::Unknown {
-                self.unfinished_jobs.insert(job, report.outcome);
+                let unfinished = self.unfinished_jobs.entry(job).or_default();
+                unfinished.last_outcome = report.outcome;
+                unfinished.may_have_moved |= report.outcome == Outcome::Unknown || !report.moved_to.is_empty();
             }
 
             if let Some(version) = version.filter(|_| matches!(report.outcome, Outcome::Copied | Outcome::Called)) {
@@ -209,8 +218,8 @@ impl FolderTrail {
         known.has_partial_file || known.has_failed_since && is_other_file
     }
 
-    /// Returns whether another job for the file could repeat a delivery of its last one. With `has_job`, that job is only
-    /// given up. It then knows the copies that it has stored, but not those in doubt.
+    /// Returns whether another job for the file could repeat the last step of its last one. With `has_job`, that job is
+    /// only given up. It then knows the copies that it has stored, but not those in doubt.
     pub fn may_be_delivered(
         &self,
         automation: &Automation,
@@ -219,9 +228,25 @@ impl FolderTrail {
         file: &FileStat,
         has_job: bool,
     ) -> bool {
-        let Some(job) = self.arrival_at(path) else { return false };
-        let Some(outcome) = self.unfinished_jobs.get(&(automation.name.clone(), job)) else { return false };
-        self.likeness(path, root, file) != Likeness::Other && (*outcome == Outcome::Unknown || !has_job)
+        let Some(job) = self.unfinished_job(automation, path, root, file) else { return false };
+        let awaits_move = automation.spec.move_to.is_some() && !job.may_have_moved;
+        !awaits_move && (job.last_outcome == Outcome::Unknown || !has_job)
+    }
+
+    /// Returns whether the file's last job has ended without success, after it may have stored a copy.
+    pub fn may_have_copy(&self, automation: &Automation, path: &[u8], root: &Root, file: &FileStat) -> bool {
+        self.unfinished_job(automation, path, root, file).is_some()
+    }
+
+    fn unfinished_job(
+        &self,
+        automation: &Automation,
+        path: &[u8],
+        root: &Root,
+        file: &FileStat,
+    ) -> Option<&UnfinishedJob> {
+        let job = self.unfinished_jobs.get(&(automation.name.clone(), self.arrival_at(path)?))?;
+        (self.likeness(path, root, file) != Likeness::Other).then_some(job)
     }
 
     /// Returns whether the automation has copied this very file, or has called its receiver for it.

@@ -33,6 +33,8 @@ pub struct ExistingFile {
     pub is_recorded: bool,
     /// Whether a restore or a copy of the storage may hide a delivery of it.
     pub may_repeat: bool,
+    /// Whether a dismissed job may have made its copy already, but not its move.
+    pub may_have_copy: bool,
     /// Its place among the waiting jobs of its folder, unless it goes last.
     pub rank: Option<u64>,
 }
@@ -165,6 +167,9 @@ impl Core {
                     }
                 };
                 let may_repeat = may_hide_delivery(&state, automation, &folder.location, file);
+                let may_have_copy = spec.copy_to.is_some()
+                    && !has_job
+                    && trail.may_have_copy(automation, &shown, &folder.location, file);
 
                 // A file without an event has come after the backup of a restored cluster, or from another program.
                 let arrival = if is_recorded { trail.arrival_at(&shown) } else { None };
@@ -172,7 +177,7 @@ impl Core {
                 let order = (rank.unwrap_or(u64::MAX), file.ctime, shown.clone());
 
                 let report = self.report_of(user, folder, shown, file);
-                ranked.push((order, ExistingFile { report, standing, is_recorded, may_repeat, rank }));
+                ranked.push((order, ExistingFile { report, standing, is_recorded, may_repeat, may_have_copy, rank }));
             }
         }
 

@@ -14,6 +14,7 @@ const MAX_NAMED: usize = 20;
 pub(super) struct Doubts {
     left_out: NamedFiles,
     queued: NamedFiles,
+    copied: NamedFiles,
 }
 
 impl Doubts {
@@ -24,6 +25,7 @@ impl Doubts {
                 Standing::Undelivered | Standing::GivenUp if file.may_repeat => {
                     self.queued.add(user, &file.report.event.path);
                 }
+                Standing::Undelivered if file.may_have_copy => self.copied.add(user, &file.report.event.path),
                 _ => {}
             }
         }
@@ -32,6 +34,7 @@ impl Doubts {
     pub fn warn(&self) {
         self.left_out.warn("the history cannot show whether these files were delivered, so they are left out");
         self.queued.warn("these files may have been delivered before a restore, an upgrade or a copy of the storage");
+        self.copied.warn("these files were copied before their jobs were dismissed, so they get a second copy");
     }
 }
 
