@@ -24,7 +24,7 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("actions_resent", "{actor} sent {calls} again"),
     ("actions_dismissed", "{actor} dismissed {calls}"),
     ("automation_fired", "The automation {object} reports: {outcome}"),
-    ("automation_notified", "The automation {object} has {outcome} its notice"),
+    ("automation_notified", "The automation {object} sent a mail"),
     ("automation_given_up", "The automation {object} gave up the job of event {job}: {outcome}"),
     ("automation_stuck", "The job {job} of the automation {object} is stuck"),
     ("file_found", "The file {path} of {user} was found for an automation"),
@@ -101,6 +101,9 @@ pub fn template(kind: &str, outcome: &str) -> &'static str {
     if kind == "automation_fired" && outcome == Outcome::Copied.word() {
         return "The automation {object} copied {path} of {user} to {copied_to}";
     }
+    if kind == "automation_notified" && outcome == Outcome::Called.word() {
+        return "The automation {object} called its receiver";
+    }
     match (TEMPLATES.iter().find(|(known, _)| *known == kind), kind.rsplit('_').next()) {
         (Some((_, template)), _) => template,
         (_, Some("created")) => "{actor} added the {type} {object}",
@@ -147,7 +150,7 @@ pub fn file_words<'a>(kind: &'a str, protocol: &str, names_target: bool) -> (&'a
 pub fn session_verb<'a>(kind: &'a str, protocol: &str) -> &'a str {
     match (kind, protocol) {
         ("session_opened", RetentionRun::PROTOCOL) => "had a retention run",
-        ("session_opened", AutomationSpec::PROTOCOL) => "had an automation run",
+        ("session_opened", AutomationSpec::PROTOCOL) => "had files copied or moved by an automation",
         _ => verb(kind),
     }
 }

@@ -3,6 +3,7 @@
 mod change_back;
 mod changes;
 mod coverage;
+mod deliveries;
 mod entry;
 mod file_entry;
 pub mod link;

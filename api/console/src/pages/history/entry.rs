@@ -43,6 +43,11 @@ impl Entry {
         Entry { at: event.timestamp, mark: sentences::mark(event), sentence: sentences::of(cx, event), notes }
     }
 
+    /// Puts further notes before the entry's own.
+    pub fn with_notes(self, notes: Markup) -> Entry {
+        Entry { notes: html! { (notes) (self.notes) }, ..self }
+    }
+
     pub fn of_refusal(login: &RefusedLogin) -> Entry {
         let sentence = html! {
             "Login refused" @if login.times > 1 { " " (ui::plural(login.times, "time")) } ": " (ui::text(&login.reason))

@@ -5,6 +5,7 @@ use flotilla_api::human::size;
 use flotilla_api::service::activity::events::EventView;
 use maud::{Markup, html};
 
+use super::deliveries::is_delivery;
 use super::entry::{Entry, detail, number, origin, reason, subject, username};
 use super::time_input;
 use crate::context::Context;
@@ -54,9 +55,8 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
 
 /// Renders the link to the life of the file that an automation has copied or moved, if the event is such an outcome.
 pub fn delivered_file(cx: &Context, event: &EventView) -> Markup {
-    let is_delivery = event.kind == "automation_fired" && ["copied", "moved"].contains(&detail(event, "outcome"));
     html! {
-        @if is_delivery && cx.path != "/history/file" {
+        @if is_delivery(event) && cx.path != "/history/file" {
             a href=(life_url(event, detail(event, "path"))) { "Follow the file" }
         }
     }

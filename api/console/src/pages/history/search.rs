@@ -31,6 +31,8 @@ pub struct Found {
     pub coverage: Coverage,
     /// Whether the search asked for certain files, so that each must be listed.
     pub names_files: bool,
+    /// Whether the search asked for certain kinds of events.
+    pub names_kinds: bool,
 }
 
 impl Query {
@@ -57,7 +59,8 @@ impl Query {
             coverage.cut_at(page.events.last().map(|event| event.timestamp));
         }
         let EventSearch { name, name_part, path, link, .. } = &self.search;
-        Ok(Found { page, coverage, names_files: [name, name_part, path, link].iter().any(|text| !text.is_empty()) })
+        let names_files = [name, name_part, path, link].iter().any(|text| !text.is_empty());
+        Ok(Found { page, coverage, names_files, names_kinds: !self.search.kinds.is_empty() })
     }
 
     pub async fn read(&self, cx: &Context) -> Result<EventPage, ApiError> {

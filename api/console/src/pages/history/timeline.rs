@@ -7,6 +7,7 @@ use flotilla_cluster::login_monitor::RefusedLogin;
 use maud::{Markup, Render, html};
 
 use super::coverage::Coverage;
+use super::deliveries::{Deliveries, is_by_automation};
 use super::entry::{Entry, address};
 use super::{Found, file_entry};
 use crate::context::Context;
@@ -22,14 +23,26 @@ pub struct Timeline {
 
 impl Timeline {
     /// Describes a page of events. Without `names_users`, sentences leave out the user who acted.
-    pub fn of(cx: &Context, Found { page, coverage, names_files }: Found, names_users: bool) -> Timeline {
-        let (mut entries, oldest) = (Vec::new(), page.events.last().map(|event| event.number));
+    pub fn of(cx: &Context, found: Found, names_users: bool) -> Timeline {
+        let Found { mut page, coverage, names_files, names_kinds } = found;
+
+        // A job's session is no login, and its outcomes say what it has done.
+        if !names_kinds {
+            let is_routine = |event: &EventView| ["session_opened", "session_closed"].contains(&event.kind.as_str());
+            page.events.retain(|event| !(is_routine(event) && is_by_automation(event)));
+        }
+        let deliveries = Deliveries::take_from(&mut page.events);
+
+        let oldest = page.events.last().map(|event| event.number);
+        let mut entries = Vec::new();
         for run in page.events.chunk_by(file_entry::are_similar) {
             if run.len() >= MIN_RUN && !names_files {
                 let may_go_on = page.more && run.last().map(|event| event.number) == oldest;
-                entries.push(file_entry::folded(cx, run, may_go_on, names_users));
+                entries.push(file_entry::folded(cx, run, may_go_on, names_users).with_notes(deliveries.summary(run)));
             } else {
-                entries.extend(run.iter().map(|event| Entry::of(cx, event, names_users)));
+                entries.extend(
+                    run.iter().map(|event| Entry::of(cx, event, names_users).with_notes(deliveries.notes(event))),
+                );
             }
         }
         Timeline { entries, coverage }
