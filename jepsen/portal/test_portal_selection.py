@@ -85,8 +85,6 @@ def test_a_script_gets_an_archive_by_both_routes(user):
         ({"permissions": {"/": ["*"], "/in/tree/deep": ["list"]}}, 403),
         ({"permissions": {"/": ["*"], "/in/tree/deep": ["download"]}}, 403),
         ({"filters": {"file_patterns": [{"path": "/", "denied_patterns": ["d"]}]}}, 403),
-        ({"name": "..\\..\\evil"}, 409),
-        ({"name": "ü: a"}, 409),
         ({"symlink": ".."}, 409),
         ({"symlink": "../../../other", "permissions": {"/": ["list"], "/in": ["*"]}}, 403),
     ],
@@ -94,13 +92,29 @@ def test_a_script_gets_an_archive_by_both_routes(user):
 def test_an_archive_that_would_lack_a_file_is_refused_before_its_first_byte(user_with, fields, status):
     user = user_with(**{key: value for key, value in fields.items() if key in ["permissions", "filters"]})
     fill(user)
-    if "name" in fields:
-        (user.home / "in/tree/deep" / fields["name"]).write_text("x")
     if "symlink" in fields:
         (user.home / "in/tree/deep/up").symlink_to(fields["symlink"])
 
     answer = user.basic().get("/files/in/?zip=true")
     assert (answer.status_code, "/in/tree/deep" in answer.json()["error"]) == (status, True)
+
+
+def test_a_name_that_an_archive_cannot_hold_is_replaced_by_one_of_its_own(user):
+    names = {
+        "Prüfbericht 10:30.pdf": "Prüfbericht 10_30 (2).pdf",
+        "Prüfbericht 10_30.pdf": "Prüfbericht 10_30.pdf",
+        "..\\..\\evil": ".._.._evil",
+        "C:evil": "C_evil",
+        os.fsdecode(b"M\xfcller"): "M_ller",
+    }
+    browser = user.browser()
+    (user.home / "out").mkdir()
+    for stored_name, entry in names.items():
+        (user.home / "out" / stored_name).write_text(entry)
+
+    wanted = {entry: entry.encode() for entry in names.values()}
+    assert unpack(browser.get("/files/out/?zip=true")) == wanted
+    assert unpack(browser.get(browser.share("/out", "folder") + "/?zip=true")) == wanted
 
 
 def test_an_archive_keeps_each_name_as_it_is_stored(user):

@@ -6,3 +6,4 @@ pub mod form;
 mod headers;
 pub mod upload;
 pub mod zip;
+mod zip_names;

@@ -24,6 +24,7 @@ use tokio::sync::mpsc;
 use tracing::Instrument;
 
 use super::download;
+use super::zip_names::entry_names;
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
 use crate::path;
@@ -71,7 +72,7 @@ impl Archive {
 
         let mut bytes = 0_u64;
         for entry in &tree.entries {
-            let checked = check(turn.session(), base, entry).await;
+            let checked = check(turn.session(), entry).await;
             bytes = bytes.saturating_add(checked.map_err(|failure| tree.failure_at(&entry.path, failure))?);
         }
         turn.session().check_transfer_bytes(Direction::Download, bytes.max(1)).await?;
@@ -103,8 +104,7 @@ impl Archive {
 }
 
 /// Refuses beforehand what would break the archive, so that the client learns why. Returns the entry's size.
-async fn check(session: &Session, base: &VPath, entry: &Entry) -> Outcome<u64> {
-    name_in(base, entry)?;
+async fn check(session: &Session, entry: &Entry) -> Outcome<u64> {
     if entry.kind == FileKind::Directory {
         return Ok(0);
     }
@@ -121,22 +121,6 @@ async fn check(session: &Session, base: &VPath, entry: &Entry) -> Outcome<u64> {
     }
     session.check_use(&session.real_path(&absolute).await?, Permission::Download).await?;
     Ok(target.size)
-}
-
-fn name_in<'a>(base: &VPath, entry: &'a Entry) -> Outcome<&'a str> {
-    let refusal = |what| Failure::new(StatusCode::CONFLICT, format!("an archive cannot hold {what}: rename it"));
-    let start = if base.is_root() { 0 } else { base.as_bytes().len() + 1 };
-    let name = str::from_utf8(&entry.path.as_bytes()[start..]).map_err(|_| refusal("a name that is not UTF-8"))?;
-
-    // Windows takes both for parts of a path, so such a name could leave the folder in which the archive is opened.
-    let has_drive = matches!(name.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
-    if has_drive || name.contains('\\') {
-        return Err(refusal("a name with a backslash or a drive letter"));
-    }
-    if name.contains(':') && !name.is_ascii() {
-        return Err(refusal("a path with both a colon and letters beyond ASCII"));
-    }
-    Ok(name)
 }
 
 /// rawzip drops all before a colon, unless the name is verbatim. It marks no verbatim name as UTF-8.
@@ -180,16 +164,17 @@ async fn write_all(turn: Arc<Turn>, archive: Archive, pieces: mpsc::Sender<Piece
 impl Writer {
     async fn write_tree(&mut self, base: &VPath, tree: Tree) -> Outcome<()> {
         let mut archive = ZipArchiveWriter::new(self.pending.clone());
+        let start = if base.is_root() { 0 } else { base.as_bytes().len() + 1 };
+        let names = entry_names(&Vec::from_iter(tree.entries.iter().map(|entry| &entry.path.as_bytes()[start..])));
 
-        for entry in tree.entries {
-            let name = name_in(base, &entry)?;
+        for (entry, name) in tree.entries.into_iter().zip(names) {
             if entry.kind == FileKind::Directory {
                 let name = format!("{name}/");
                 let folder =
                     archive.new_dir(entry_path(&name)).last_modified(time(entry.modified)).unix_permissions(0o040_755);
                 folder.create().map_err(unwritable)?;
             } else {
-                let written = self.write_file(&mut archive, &entry.path, name).await;
+                let written = self.write_file(&mut archive, &entry.path, &name).await;
                 written.map_err(|failure| Failure::at(&entry.path, failure))?;
             }
         }
