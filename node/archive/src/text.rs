@@ -11,7 +11,7 @@ mod rules;
 use flotilla_model::command::{LinkEvent, Note};
 use flotilla_model::event::{Detail, EventKind, MoveTransition, RunTransition};
 
-pub use self::csv::csv_rows;
+pub use self::csv::{BYTE_ORDER_MARK, csv_rows};
 pub use self::kinds::kinds;
 pub use self::path::{path, path_bytes};
 

@@ -36,7 +36,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let listing = Listing::find(&cx, &UserQuery { filter, sort, page_token, limit: PAGE_SIZE }).await;
     let (found, error) = (listing.as_ref().ok().map(|listing| &listing.found), listing.as_ref().err());
     let is_first_use = found.is_some_and(|found| found.total == 0);
-    let export = ui::url("/users/export", &[("q", cx.query("q"))]);
+    let export = ui::url("/users/export", &[("q", cx.query("q")), ("bom", "true")]);
     let buttons =
         html! { @if !is_first_use { a.button href=(export) { (Icon::Down) "Export" } (new_user_button(&cx)) } };
     let groups = super::user_form::view::names::<flotilla_model::GroupSpec>(&cx).await.unwrap_or_default();

@@ -9,6 +9,9 @@ pub fn csv_rows(rows: impl Iterator<Item = Vec<String>>) -> Vec<u8> {
     writer.into_inner().expect("memory can be flushed")
 }
 
+/// The start of a CSV file for a spreadsheet. Without it, Excel reads `Müller` as `MÃ¼ller`.
+pub const BYTE_ORDER_MARK: &str = "\u{feff}";
+
 /// Puts an apostrophe before text that a spreadsheet would take for a formula.
 ///
 /// Spreadsheets in many locales split rows at semicolons and then overlook the quotes. So text after a semicolon, a tab

@@ -6,7 +6,7 @@ use flotilla_api::human::date;
 use flotilla_api::service::records::user_search::{UserQuery, UserSummary};
 use flotilla_api::service::records::users::MAX_PAGE;
 use flotilla_api::{ApiError, Code};
-use flotilla_archive::text::csv_rows;
+use flotilla_archive::text::{BYTE_ORDER_MARK, csv_rows};
 use flotilla_model::Name;
 
 use crate::context::Context;
@@ -20,7 +20,8 @@ pub async fn download(cx: Arc<Context>) -> Outcome {
         return Err(ApiError::new(Code::Unavailable, "this node has no quorum, so an export could be out of date"));
     }
     let mut query = UserQuery { filter: cx.query("q").to_owned(), limit: MAX_PAGE, ..UserQuery::default() };
-    let (mut body, mut count) = (format!("{COLUMNS}\n").into_bytes(), 0);
+    let mark = if cx.query("bom") == "true" { BYTE_ORDER_MARK } else { "" };
+    let (mut body, mut count) = (format!("{mark}{COLUMNS}\n").into_bytes(), 0);
     loop {
         let (_, found) = cx.service.find_users(&cx.caller, &query, false).await?;
         count += found.users.len();
