@@ -1,7 +1,6 @@
 // Child processes, ports, and waiting for a condition.
 
 import { spawn } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { resolve } from "node:path";
@@ -66,18 +65,42 @@ export async function until(what, check, timeoutMs = TIMEOUT_MS) {
 }
 
 /** The ports lie below those of the other suites' clusters, in a range where Chromium blocks none. */
-let nextPort = randomInt(6_700, 7_900);
+const PORTS = { first: 6_700, blockSize: 50, blocks: 24 };
+/** The unused ports of the blocks that this process has claimed. @type {number[]} */
+const ownPorts = [];
+
+/** Returns whether the port was free. @param {import("node:net").Server} server @param {number} port */
+async function tryToListen(server, port) {
+  try {
+    await once(server.listen(port, "127.0.0.1").unref(), "listening");
+    return true;
+  } catch (error) {
+    if (Object(error).code !== "EADDRINUSE") throw error;
+    return false;
+  }
+}
+
+/**
+ * Claims a block of ports by listening on its first one. Test files run side by side, and one could otherwise take a
+ * port that another has just chosen for a node.
+ */
+async function claimPorts() {
+  for (let block = 0; block < PORTS.blocks; block++) {
+    const first = PORTS.first + block * PORTS.blockSize;
+    if (!(await tryToListen(createServer(), first))) continue;
+
+    for (let port = first + 1; port < first + PORTS.blockSize; port++) ownPorts.push(port);
+    return;
+  }
+  throw new Error("all blocks of ports are claimed");
+}
 
 /** Makes a server listen on loopback, and returns its port. @param {import("node:net").Server} server */
 export async function listen(server) {
   for (;;) {
-    const port = nextPort++;
-    try {
-      await once(server.listen(port, "127.0.0.1").unref(), "listening");
-      return port;
-    } catch (error) {
-      if (Object(error).code !== "EADDRINUSE") throw error;
-    }
+    const port = ownPorts.shift();
+    if (port === undefined) await claimPorts();
+    else if (await tryToListen(server, port)) return port;
   }
 }
 
