@@ -19,9 +19,9 @@ Licences of the libraries in Flotilla
 The source of each library is the Rust crate of that name and version. `cargo info NAME@VERSION` downloads it.
 The libraries are unchanged, except for russh. Its changes are in node/russh/changes of Flotilla's source.
 The program also contains Rust's standard library, under Apache-2.0 or MIT, and SQLite, which is in the public domain.
-The portal's page contains the npm package js-sha256, under MIT.
+The portal's page contains the npm package hash-wasm, under MIT.
 """
-JS_SHA256_LICENCE = REPOSITORY / "node/portal/assets/js-sha256/LICENSE.txt"
+HASH_WASM_LICENCE = REPOSITORY / "node/portal/assets/hash-wasm/LICENSE"
 
 Package = dict[str, Any]
 
@@ -76,7 +76,7 @@ def main() -> None:
         for file in licence_files(package, packages):
             names_by_text[file.read_text(encoding="utf-8", errors="replace").strip("\n")].add(name)
 
-    names_by_text[JS_SHA256_LICENCE.read_text(encoding="utf-8").strip("\n")].add("js-sha256")
+    names_by_text[HASH_WASM_LICENCE.read_text(encoding="utf-8").strip("\n")].add("hash-wasm")
 
     for text, names in names_by_text.items():
         lines += ["", "=" * 80, *sorted(names), "-" * 80, text]

@@ -2,11 +2,20 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { test } from "node:test";
 import { audit as auditInChromium } from "./support/audit.js";
 import { button, launch, launchFirefox, link, logIn, see } from "./support/browser.js";
-import { file, sha256, startPortal } from "./support/portal.js";
+import { file, seeChecksum, sha256, startPortal } from "./support/portal.js";
 import { until } from "./support/system.js";
 
 /** @typedef {import("./support/browser.js").Page} Page */
@@ -59,16 +68,63 @@ function collect(folder) {
 /** Replaces a file's bytes, and never shortens it. @param {string} path @param {Buffer} data */
 const overwrite = (path, data) => writeFileSync(path, data, { flag: "r+" });
 
-test("the page asks before it replaces a file", async (t) => {
+/** Counts the files that the page hands to its worker. @param {Page} page */
+async function countReadings(page) {
+  await page.evaluate(() => {
+    const send = Worker.prototype.postMessage;
+    Worker.prototype.postMessage = function (/** @type {File} */ message) {
+      Reflect.set(window, "readings", Reflect.get(window, "readings") + 1);
+      send.call(this, message);
+    };
+    Reflect.set(window, "readings", 0);
+  });
+  return () => page.evaluate(() => Reflect.get(window, "readings"));
+}
+
+test("the page asks before it reads or replaces a file, and then hashes it once", async (t) => {
   const page = await newTab(t);
   const folder = await enter(page, "careful");
+  const readings = await countReadings(page);
+  const data = randomBytes(3 << 20);
   writeFileSync(`${folder}/a`, "old");
-  await page.setInputFiles("#chosen", [file("a")]);
+
+  await page.setInputFiles("#chosen", localFile("a", data));
   await see(page, "Not stored: a file of this name exists.");
-  assert.equal(readFileSync(`${folder}/a`, "utf8"), "old");
+  assert.deepEqual([await readings(), readFileSync(`${folder}/a`, "utf8")], [0, "old"]);
+
   await button(page, "Replace").click();
   await see(page, "1 of 1 stored");
-  assert.equal(readFileSync(`${folder}/a`, "utf8"), "a");
+  // Only a second reading shows Firefox that a file has not changed.
+  assert.deepEqual([await readings(), readFileSync(`${folder}/a`)], [IS_FIREFOX ? 2 : 1, data]);
+});
+
+test("a reading shows its progress, and takes a click on Cancel", async (t) => {
+  const page = await newTab(t);
+  const folder = await enter(page, "impatient");
+  const local = localFile("huge.bin", "");
+  truncateSync(local, 200 * 2 ** 30);
+
+  await page.setInputFiles("#chosen", local);
+  await see(page, /Reading: .* of 200 GiB/);
+  await button(page, "Cancel").click();
+  await see(page, "Cancelled.");
+  rmSync(local);
+
+  await page.setInputFiles("#chosen", [file("next")]);
+  await see(page, "1 of 2 stored");
+  assert.deepEqual(collect(folder), ["next"]);
+});
+
+test("a button chooses a folder", DROPS, async (t) => {
+  const page = await newTab(t);
+  const folder = await enter(page, "chooser");
+  mkdirSync(`${cluster.folder}/march/week 1`, { recursive: true });
+  writeFileSync(`${cluster.folder}/march/week 1/a.csv`, "a");
+
+  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), button(page, "Choose a folder").click()]);
+  await chooser.setFiles(`${cluster.folder}/march`);
+  await see(page, "1 of 1 stored");
+  assert.deepEqual(collect(folder), ["march", "march/week 1", "march/week 1/a.csv"]);
 });
 
 test("the page takes a dropped folder", DROPS, async (t) => {
@@ -173,18 +229,45 @@ test("a guest can send a repeated file again on purpose", async (t) => {
   assert.deepEqual(collect(folder), ["a (2).pdf"]);
 });
 
-test("the server accepts the page's SHA-256, also if the browser has no hash of its own", async (t) => {
+test("the server accepts the page's SHA-256", async (t) => {
   const page = await newTab(t);
-  // A page without HTTPS lacks the browser's own hash.
-  await page.addInitScript(() => Reflect.deleteProperty(Crypto.prototype, "subtle"));
   const folder = await enter(page, "counter");
   const files = [0, 1, 3_000_001].map((size) => file(`${size}.bin`, randomBytes(size)));
 
   await page.setInputFiles("#chosen", files);
   await see(page, "3 of 3 stored");
   const stored = files.map(({ name }) => sha256(readFileSync(`${folder}/${name}`)));
-  assert.deepEqual(await page.locator(".sum span").allInnerTexts(), stored);
+  assert.deepEqual(await page.locator(".sum span").allTextContents(), stored);
 });
+
+// Playwright cannot change what a worker of Firefox gets.
+if (!IS_FIREFOX) {
+  for (const [lack, code] of Object.entries({
+    WebAssembly: "delete globalThis.WebAssembly;",
+    HTTPS: "delete Crypto.prototype.subtle;",
+  })) {
+    test(`a browser without ${lack} uploads too`, async (t) => {
+      const page = await newTab(t);
+      await enter(page, `without-${lack.toLowerCase()}`);
+      await page.context().route(/hash\.js/, async (route) => {
+        const response = await route.fetch();
+        await route.fulfill({ response, body: code + (await response.text()) });
+      });
+
+      await page.setInputFiles("#chosen", [file("a")]);
+      await seeChecksum(page, Buffer.from("a"));
+    });
+  }
+
+  test("an upload waits for a worker's script that an older node lacks", async (t) => {
+    const page = await newTab(t);
+    await enter(page, "early");
+    await page.context().route(/hash\.js/, (route) => route.fulfill({ status: 404 }), { times: 1 });
+
+    await page.setInputFiles("#chosen", [file("a")]);
+    await seeChecksum(page, Buffer.from("a"));
+  });
+}
 
 for (const [change, content] of Object.entries({ grown: "bolts,12500", shrunk: "bolts,1", rewritten: "bolts,99" })) {
   test(`a file that was ${change} after it was chosen is stored whole or not at all`, async (t) => {
@@ -199,7 +282,8 @@ for (const [change, content] of Object.entries({ grown: "bolts,12500", shrunk: "
     await button(page, "Replace").click();
     // Firefox can still read a file of the same size.
     const isRead = IS_FIREFOX && change === "rewritten";
-    await see(page, isRead ? sha256(Buffer.from(content)) : `Not stored: ${CHANGED}`);
+    if (isRead) await seeChecksum(page, Buffer.from(content));
+    else await see(page, `Not stored: ${CHANGED}`);
     assert.equal(readFileSync(`${folder}/orders.csv`, "utf8"), isRead ? content : "yesterday");
   });
 }
@@ -221,29 +305,26 @@ test("a file that was written anew after a cancelled upload is not joined to its
   else assert.deepEqual(collect(folder), []);
 });
 
-// This test is too slow for `make check`, where a skip would fail. So only the run in Firefox defines it.
-if (IS_FIREFOX) {
-  test("a file that changes during its upload does not show as stored", async (t) => {
-    const page = await newTab(t);
-    const folder = await enter(page, "hasty", ["--upload-bandwidth", "4MiB"]);
-    const data = randomBytes(32 << 20);
+test("a file that changes during its upload does not show as stored", async (t) => {
+  const page = await newTab(t);
+  const folder = await enter(page, "hasty", ["--upload-bandwidth", IS_FIREFOX ? "4MiB" : "10MiB"]);
+  const data = randomBytes(32 << 20);
 
-    // The server holds the earlier version of a file that grows, and nothing of one that is rewritten.
-    for (const [name, change] of Object.entries({ grows: appendFileSync, rewritten: overwrite })) {
-      const local = localFile(name, data);
-      await page.reload();
-      await page.setInputFiles("#chosen", local);
-      await untilKept("hasty");
-      change(local, randomBytes(data.length));
+  // The server holds the earlier version of a file that grows, and nothing of one that is rewritten.
+  for (const [name, change] of Object.entries({ grows: appendFileSync, rewritten: overwrite })) {
+    const local = localFile(name, data);
+    await page.reload();
+    await page.setInputFiles("#chosen", local);
+    await untilKept("hasty");
+    change(local, randomBytes(data.length));
 
-      await see(page, CHANGED);
-      await see(page, "0 of 1 stored");
-      for (const stored of readdirSync(folder).filter((found) => found === name)) {
-        assert.equal(sha256(readFileSync(`${folder}/${stored}`)), sha256(data), "broken promise P5: a spliced file");
-      }
+    await see(page, CHANGED);
+    await see(page, "0 of 1 stored");
+    for (const stored of readdirSync(folder).filter((found) => found === name)) {
+      assert.equal(sha256(readFileSync(`${folder}/${stored}`)), sha256(data), "broken promise P5: a spliced file");
     }
-  });
-}
+  }
+});
 
 test("one button repeats the uploads that an ended login has stopped", async (t) => {
   const page = await newTab(t);
@@ -293,7 +374,7 @@ test("a part of other content is not continued, though name, size and time are t
   await see(page, "Cancelled");
   data[0] ^= 1;
   await choose();
-  await see(page, sha256(data));
+  await seeChecksum(page, data);
   assert.equal(sha256(readFileSync(`${folder}/build.bin`)), sha256(data));
 });
 
@@ -309,6 +390,6 @@ test("an upload outlives another page and its node, and ends with the right SHA-
   const sessions = await list("session", "list", "--user", "unlucky");
   cluster.nodes[Number.parseInt(sessions[0].id, 10) - 1].child.process.kill("SIGKILL");
   await see(page, "Resumed at");
-  await see(page, sha256(data));
+  await seeChecksum(page, data);
   assert.equal(sha256(readFileSync(`${folder}/scans.tar`)), sha256(data));
 });

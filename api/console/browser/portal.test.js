@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { audit } from "./support/audit.js";
 import { button, field, launch, link, logIn, openTab, see } from "./support/browser.js";
 import { PASSWORD } from "./support/cluster.js";
-import { file, sha256, startPortal } from "./support/portal.js";
+import { file, seeChecksum, startPortal } from "./support/portal.js";
 
 const browser = await launch();
 const { cluster, balancer, newTab, enter } = startPortal("portal", browser);
@@ -35,7 +35,7 @@ test("every page passes the audit, and a guest's file arrives", async (t) => {
   await audit(page, "portal-link-ready");
   await guest.goto(address);
   await guest.setInputFiles("#chosen", [file("delivery-note-17.pdf")]);
-  await see(guest, sha256(Buffer.from("delivery-note-17.pdf")));
+  await seeChecksum(guest, Buffer.from("delivery-note-17.pdf"));
   await audit(guest, "portal-guest-drop");
 
   await page.goto("/share/in?kind=folder");

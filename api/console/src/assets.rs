@@ -14,7 +14,7 @@ pub static SITE: LazyLock<Site> = LazyLock::new(|| {
 });
 
 pub fn routes() -> Router<Console> {
-    SITE.asset_paths().into_iter().fold(Router::new(), |router, path| {
+    SITE.asset_paths().fold(Router::new(), |router, path| {
         let serve =
             move |RawQuery(query): RawQuery| async move { SITE.asset(path, query.as_deref()).unwrap_or_default() };
         router.route(path, get(serve))

@@ -1,4 +1,4 @@
-// The portal's only script: uploads with progress and retries, selections, and local times. Pages work without it.
+// The script of the portal's pages: uploads with progress and retries, selections, and local times. Pages work without it.
 
 /**
  * @typedef {object} Item One file, or an empty folder, that waits for its upload.
@@ -19,12 +19,19 @@ const MAX_PAUSE_MS = 10_000;
 /** A request counts as lost after this time without progress. */
 const SILENCE_MS = 120_000;
 const MAX_FILES = 10_000;
+/** A smaller file is not worth a second question to the server, about a part that it may have kept. */
+const MIN_RESUMED_BYTES = 1 << 20;
+/** The list of a collected folder is checked for this long, ever less often. */
+const WATCH_MS = 15 * 60_000;
 const CHANGED = "the file has changed or cannot be read, so choose it again";
 /** The statuses after which the same upload may succeed. 0 stands for a lost connection. */
 const PASSING = [0, 408, 429, 502, 503, 504];
 
-/** @type {{createHTML(html: string): string} | undefined} */
-const policy = Reflect.get(window, "trustedTypes")?.createPolicy("parts", { createHTML: String });
+/** @type {{createHTML(html: string): string, createScriptURL(address: string): string} | undefined} */
+const policy = Reflect.get(window, "trustedTypes")?.createPolicy("parts", {
+  createHTML: String,
+  createScriptURL: String,
+});
 /** @param {string} selector @param {ParentNode} root @returns {HTMLElement} */
 const one = (selector, root = document) => /** @type {HTMLElement} */ (root.querySelector(selector));
 /** @param {string} selector @param {ParentNode} root @returns {HTMLElement[]} */
@@ -268,23 +275,9 @@ async function attempt(item, progress) {
   const { file, names } = item;
   if (!file) return makeFolders(item, names);
 
-  // The server checks the whole file against the hash, and continues only a part of this very content.
-  item.sha256 ||= await hashOf(item, file, "Reading");
-  if (!item.sha256 || !(await hasLastByte(file))) return { status: 400, header: () => CHANGED };
-  const digest = btoa(item.sha256.replace(/../g, (byte) => String.fromCharCode(Number.parseInt(byte, 16))));
-  const tag = { "upload-tag": item.sha256, "repr-digest": `sha-256=:${digest}:` };
-
-  // A phone gives each new photo the same name.
-  while ((guestsFiles.get(item.names.join("/")) ?? item.sha256) !== item.sha256) numberName(item);
-
-  const replaces = item.ifTaken === "replace";
-  const plan = await request(item, "HEAD", addressOf(item, item.names), { ...tag, "upload-length": String(file.size) });
-  if (plan.header("upload-sent") === "other") {
-    numberName(item);
-    return attempt(item, progress);
-  }
+  const plan = await prepare(item, file);
   if (plan.status !== 204 || plan.header("upload-sent") === "stored") return plan;
-  if (plan.header("upload-replaces") === "true" && !replaces) return { ...plan, status: 412 };
+  const replaces = item.ifTaken === "replace";
 
   if (names.length > 1 && !madeFolders.has(addressOf(item, names.slice(0, -1)))) {
     const made = await makeFolders(item, names.slice(0, -1));
@@ -299,7 +292,7 @@ async function attempt(item, progress) {
       offset > 0 ? `Resumed at ${size(offset)}.` : "Could not resume, so started again.";
   }
   const headers = {
-    ...tag,
+    ...contentHeaders(item),
     ...(replaces ? {} : { "if-none-match": "*" }),
     ...(kept < file.size ? { "content-range": `bytes ${offset}-${file.size - 1}/${file.size}` } : {}),
   };
@@ -311,6 +304,55 @@ async function attempt(item, progress) {
     const left = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
     say(item, sent < file.size ? `${size(sent)} of ${size(file.size)} · ${size(rate)}/s · ${left} left` : "Storing");
   });
+}
+
+/**
+ * Reads the file's hash, and asks the server whether the upload can begin, and where.
+ * @param {Item} item @param {File} file @returns {Promise<Answer>}
+ */
+async function prepare(item, file) {
+  const isSmall = file.size < MIN_RESUMED_BYTES;
+  let early;
+
+  // A taken or refused name must show before the reading. A guest's names depend on the content, so they cannot.
+  if (!item.sha256 && !one(".guest")) {
+    // Without the hash, the server finds no kept part. It could then refuse a resume that fits the quota.
+    early = await ask(item, { "upload-tag": "unread" }, isSmall ? file.size : 0);
+    if (early.status !== 204) return early;
+  }
+
+  const sha256 = item.sha256 || (await hashOf(item, file, "Reading"));
+  if (sha256 === null) return { status: 0, header: () => "" };
+  if (!sha256 || !(await hasLastByte(file))) return { status: 400, header: () => CHANGED };
+  item.sha256 = sha256;
+  if (early && isSmall) return early;
+
+  // A phone gives each new photo the same name.
+  while ((guestsFiles.get(item.names.join("/")) ?? sha256) !== sha256) numberName(item);
+
+  for (;;) {
+    const plan = await ask(item, contentHeaders(item), file.size);
+    if (plan.header("upload-sent") !== "other") return plan;
+    numberName(item);
+  }
+}
+
+/**
+ * Asks about an upload. A taken name gives the status 412, unless the person wants to replace the file.
+ * @param {Item} item @param {Record<string, string>} headers @param {number} length @returns {Promise<Answer>}
+ */
+async function ask(item, headers, length) {
+  const address = addressOf(item, item.names);
+  const plan = await request(item, "HEAD", address, { ...headers, "upload-length": String(length) });
+
+  const isTaken = plan.header("upload-replaces") === "true" && plan.header("upload-sent") === "";
+  return isTaken && item.ifTaken !== "replace" ? { ...plan, status: 412 } : plan;
+}
+
+/** The server checks the whole file against the hash, and continues only a part of this content. @param {Item} item */
+function contentHeaders(item) {
+  const digest = btoa(item.sha256.replace(/../g, (byte) => String.fromCharCode(Number.parseInt(byte, 16))));
+  return { "upload-tag": item.sha256, "repr-digest": `sha-256=:${digest}:` };
 }
 
 /** @param {Item} item @param {string[]} names */
@@ -368,8 +410,7 @@ async function succeed(item, isRepeat) {
   if (left && !isRepeat) left.textContent = String(usesLeft() - 1);
 
   // The server cannot see a change in a part that was sent already, or beyond the end.
-  const isUnchanged = isRepeat || (await hashOf(item, file, "Checking")) === item.sha256;
-  if (!isUnchanged) {
+  if (!isRepeat && !(await isUnchanged(item, file))) {
     const why = item.cancel.signal.aborted ? "The check for later changes is cancelled." : `Now ${CHANGED}.`;
     fail(item, `The server holds the file as it was when its upload began. ${why}`);
     return;
@@ -385,37 +426,58 @@ async function succeed(item, isRepeat) {
 // Reading a file
 //
 // Chromium refuses to read a file that has changed since it was chosen. Firefox reads the new content, but keeps the
-// old `size` and `lastModified`. It cuts each slice at the old size, so only a whole stream shows that a file has grown.
+// old `size` and `lastModified`.
+
+/** The worker that runs hash.js, from the first upload on. @type {Worker | undefined} */
+let hasher;
+
+function startHasher() {
+  const script = new URL(import.meta.url);
+  const address = new URL(`hash.js${script.search}`, script).href;
+  return new Worker(policy?.createScriptURL(address) ?? address);
+}
 
 /**
- * The library js-sha256, which precedes this script. The browser's own hash takes no stream, and needs HTTPS.
- * @type {{create: () => {update: (bytes: Uint8Array) => void, hex: () => string}}}
+ * Returns the file's SHA-256. Returns "" if it cannot be read, has another size now, or is cancelled. Returns `null` if
+ * the worker's script did not load.
+ * @param {Item} item @param {File} file @param {string} activity @returns {Promise<string | null>}
  */
-const sha256 = Reflect.get(globalThis, "sha256");
+function hashOf(item, file, activity) {
+  if (item.cancel.signal.aborted) return Promise.resolve("");
+  hasher ??= startHasher();
+  const worker = hasher;
+  say(item, activity);
 
-/**
- * Returns the file's SHA-256. Returns "" if it cannot be read, has another size now, or is cancelled.
- * @param {Item} item @param {File} file @param {string} activity
- */
-async function hashOf(item, file, activity) {
-  const hash = sha256.create();
-  let length = 0;
-  try {
-    const reader = file.stream().getReader();
-    for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      hash.update(read.value);
-      length += read.value.length;
-      say(item, `${activity}: ${size(length)} of ${size(file.size)}`);
+  return new Promise((resolve) => {
+    /** @param {string | null} result */
+    const endWorker = (result) => {
+      worker.terminate();
+      hasher = undefined;
+      resolve(result);
+    };
+    item.cancel.signal.onabort = () => endWorker("");
+    worker.onerror = () => endWorker(null);
 
-      if (item.cancel.signal.aborted || length > file.size) {
-        await reader.cancel();
-        return "";
-      }
-    }
-  } catch {
-    return "";
-  }
-  return length === file.size ? hash.hex() : "";
+    worker.onmessage = ({ data }) => {
+      if (data.sha256 === undefined) return showReading(item, `${activity}: `, data.length, file.size);
+      // A later cancellation must not end the worker while it reads another file.
+      item.cancel.signal.onabort = null;
+      resolve(data.sha256);
+    };
+    worker.postMessage(file);
+  });
+}
+
+/** @param {Item} item @param {string} prefix @param {number} length @param {number} total */
+function showReading(item, prefix, length, total) {
+  say(item, `${prefix}${size(length)} of ${size(total)}`);
+  one("rect", item.row).setAttribute("width", `${(100 * length) / total}%`);
+}
+
+/** Only in Chromium does any read show a change. Other browsers must read all again. @param {Item} item @param {File} file */
+async function isUnchanged(item, file) {
+  if (navigator.userAgent.includes("Chrome/")) return hasLastByte(file);
+  return (await hashOf(item, file, "Checking")) === item.sha256;
 }
 
 /** Firefox would wait for ever for the rest of a file that has shrunk. @param {File} file */
@@ -502,7 +564,39 @@ async function load(address, { isRefresh = false, body } = {}) {
   else if (queue && isRunning) one("main").append(queue);
   showLocalTimes();
   showSelection();
+  watchCollection();
   if (!isRefresh) one("[autofocus]")?.focus();
+}
+
+/** The timer of the next look at a collected folder. @type {ReturnType<typeof setTimeout> | undefined} */
+let nextLook;
+
+/** Drops the files that an automation has collected from the list, as long as the list has files. */
+function watchCollection(pause = 1_000, end = Date.now() + WATCH_MS) {
+  clearTimeout(nextLook);
+  const list = one("[data-collected]");
+  if (!list || !one("tbody tr:not(.dir, .kept)", list) || document.hidden || Date.now() > end) return;
+
+  nextLook = setTimeout(async () => {
+    watchCollection(pause * 1.4, end);
+    const response = await fetch(location.href, { headers: { accept: "text/html" } }).catch(() => null);
+    const fresh = one("[data-collected]", parse((await response?.text().catch(() => "")) ?? ""));
+    if (fresh && list.isConnected) renewList(list, fresh);
+  }, pause);
+}
+
+/** Shows other entries, unless the person is working with the present ones. @param {HTMLElement} list @param {HTMLElement} fresh */
+function renewList(list, fresh) {
+  const names = (/** @type {HTMLElement} */ root) => all(".label", root).map((label) => label.textContent);
+  const isInUse = one(".menu[open], :checked, [type=search]:focus", list);
+  if (isInUse || names(list).join("/") === names(fresh).join("/")) return;
+
+  // The form stays, because an open dialog for choosing files belongs to its input.
+  const entries = ":scope > :not(#upload)";
+  for (const part of all(entries, list)) part.remove();
+  list.prepend(...all(entries, fresh));
+  showLocalTimes();
+  showSelection();
 }
 
 /** @param {MouseEvent} event */
@@ -511,6 +605,7 @@ async function onClick(event) {
   for (const menu of all(".menu[open]")) if (!menu.contains(target)) menu.removeAttribute("open");
   const [link, button] = [target.closest("a"), target.closest("button")];
   if (button?.hasAttribute("data-choose")) one("#chosen").click();
+  if (button?.hasAttribute("data-choose-folder")) one("#chosen-folder").click();
   if (button?.matches(".replace-all")) decideForAll("replace");
   if (button?.matches(".skip-all")) decideForAll("skip");
   if (button?.matches(".repeat-all")) repeatAfterLogin();
@@ -550,9 +645,12 @@ function onSubmit(event) {
 function onChange(event) {
   const input = /** @type {HTMLInputElement} */ (event.target);
   if (input.type === "checkbox") showSelection(input);
-  if (input.id !== "chosen") return;
+  if (input.type !== "file") return;
+
+  const files = Array.from(input.files ?? []);
+  if (files.length === 0) return;
   add(
-    Array.from(input.files ?? [], (file) => [file, [file.name]]),
+    files.map((file) => [file, (file.webkitRelativePath || file.name).split("/")]),
     one("#upload"),
   );
   input.value = "";
@@ -592,7 +690,9 @@ document.addEventListener("dragover", (event) => {
 });
 document.addEventListener("dragleave", () => document.body.classList.remove("dragging"));
 document.addEventListener("keydown", (event) => event.key === "Escape" && one(".menu[open]")?.removeAttribute("open"));
+document.addEventListener("visibilitychange", () => watchCollection());
 addEventListener("popstate", () => queue && location.hash === "" && load(location.href));
 addEventListener("pageshow", () => showSelection());
 addEventListener("beforeunload", (event) => isRunning && event.preventDefault());
 showLocalTimes();
+watchCollection();

@@ -9,6 +9,7 @@ use http::{HeaderValue, StatusCode};
 
 use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
+use crate::pages::collection;
 use crate::sessions::Turn;
 use crate::transfer::upload::Upload;
 use crate::transfer::{download, zip};
@@ -32,7 +33,10 @@ async fn run(call: &Call, turn: &Arc<Turn>, path: &VPath, is_folder: bool) -> Ou
         "GET" | "HEAD" if is_folder => listing::json(call, session, path, |_| true).await,
         "HEAD" if !call.header("upload-tag").is_empty() => Upload::planned(call, path)?.plan(call, session).await,
         "HEAD" => download::describe(call, session, path).await,
-        "GET" => download::open(call, turn, path).await.map(|download| download.send()),
+        "GET" => match download::open(call, turn, path).await {
+            Ok(download) => Ok(download.send()),
+            Err(failure) => Err(collection::explain(call, session, path, failure)),
+        },
         "PUT" if is_folder => make_folder(call, session, path).await.map(|()| StatusCode::CREATED.into_response()),
         "PUT" => Upload::of(call, path)?.store_body(call, turn, None).await,
         "DELETE" => remove(session, path, is_folder).await.map(|()| StatusCode::NO_CONTENT.into_response()),

@@ -4,6 +4,7 @@
 //! handler checks a permission for a path: the session does.
 
 mod access;
+mod brand;
 mod call;
 mod client;
 mod conditions;
@@ -23,4 +24,5 @@ mod sftpgo;
 mod transfer;
 mod tree;
 
+pub use brand::{Accent, Brand, Logo, LogoError, NoColour};
 pub use server::{BindError, Config, PortalServer};

@@ -2,6 +2,7 @@
 
 pub mod account;
 pub mod browse;
+pub mod collection;
 mod folder;
 pub mod guest;
 pub mod links;
@@ -12,10 +13,8 @@ pub mod setup;
 pub mod share;
 pub mod sign_on;
 
-use std::sync::LazyLock;
-
 use axum::response::{Html, IntoResponse, Redirect, Response};
-use flotilla_html::{self as ui, CSRF, Field, Fields, Icon, Site, Tone};
+use flotilla_html::{self as ui, CSRF, Field, Fields, Icon, Tone};
 use flotilla_model::{PortalRight, User};
 use flotilla_session::VPath;
 use flotilla_session::login::portal::Holder;
@@ -23,14 +22,10 @@ use flotilla_session::rules::patterns::Patterns;
 use http::StatusCode;
 use maud::{Markup, html};
 
+use crate::brand::Brand;
 use crate::call::Call;
 use crate::failure::Failure;
 use crate::path;
-
-pub(crate) static SITE: LazyLock<Site> = LazyLock::new(|| {
-    let script = concat!(include_str!("../assets/js-sha256/sha256.min.js"), include_str!("../assets/portal.js"));
-    Site::new("", "portal", include_str!("../assets/portal.css"), script)
-});
 
 const SECTIONS: [(&str, &str, Icon, PortalRight); 3] = [
     ("/browse/", "Files", Icon::Folder, PortalRight::Files),
@@ -44,7 +39,7 @@ fn framed(call: &Call, holder: &Holder, title: &str, content: Markup) -> Respons
     let body = html! {
         header.bar {
             a.skip href="#main" { "Skip to the content" }
-            (ui::brand(&call.portal.config.title))
+            (call.portal.config.brand.heading())
             nav aria-label="Pages" {
                 @for (address, label, icon, right) in SECTIONS {
                     @if holder.user.rules.portal_allows(right) {
@@ -68,14 +63,17 @@ fn framed(call: &Call, holder: &Holder, title: &str, content: Markup) -> Respons
 /// Renders a page without navigation.
 fn bare(call: &Call, title: &str, class: &str, content: Markup) -> Response {
     let body = html! {
-        header { (ui::brand(&call.portal.config.title)) }
+        header { (call.portal.config.brand.heading()) }
         main #main .view { (ui::last_result(&call.cookies)) (content) }
     };
     document(call, title, &format!("bare {class}"), body)
 }
 
 fn document(call: &Call, title: &str, class: &str, body: Markup) -> Response {
-    let document = SITE.document(&format!("{title} · {}", call.portal.config.title), None, class, body);
+    let brand = &call.portal.config.brand;
+    let body = html! { (body) (brand.footer()) };
+
+    let document = brand.site.document(&format!("{title} · {}", brand.title), None, class, body);
     (call.cookies.clear_notice(), Html(document)).into_response()
 }
 
@@ -99,7 +97,7 @@ pub(crate) fn failure(call: &Call, failure: &Failure, has_start: bool) -> Respon
 
 /// Renders the page of a request that was not admitted, such as one from a banned address. That browser gets no styles,
 /// so the page has only text.
-pub(crate) fn turned_away(site: &str, failure: &Failure) -> Response {
+pub(crate) fn turned_away(brand: &Brand, failure: &Failure) -> Response {
     let body = html! {
         main #main .view {
             div.card.narrow.form {
@@ -107,9 +105,10 @@ pub(crate) fn turned_away(site: &str, failure: &Failure) -> Response {
                 p role="alert" { (ui::text(ui::sentence(&failure.text))) }
             }
         }
+        (brand.footer())
     };
 
-    let document = SITE.document(&format!("Refused · {site}"), None, "bare", body);
+    let document = brand.site.document(&format!("Refused · {}", brand.title), None, "bare", body);
     with_status(Some(failure), Html(document).into_response())
 }
 
@@ -156,13 +155,19 @@ fn secret_field<'a>(name: &'a str, label: &'a str) -> Field<'a> {
 }
 
 /// Renders the form that uploads files to `action`. The script sends each to an address below `target` instead.
-fn upload_form(action: &str, target: &str, tokens: Markup, hint: Markup) -> Markup {
+fn upload_form(action: &str, target: &str, tokens: Markup, takes_folders: bool, hint: Markup) -> Markup {
     html! {
         form #upload .drop method="post" action=(action) enctype="multipart/form-data" data-target=(target) {
             (tokens)
             b.scripted { "Drop files here" }
             input #chosen type="file" name="filenames" multiple required aria-label="Files to upload";
-            button.button.main.scripted type="button" data-choose { "Choose files" }
+            div.row.scripted {
+                button.button.main type="button" data-choose { "Choose files" }
+                @if takes_folders {
+                    button.button type="button" data-choose-folder { "Choose a folder" }
+                    input #chosen-folder type="file" webkitdirectory hidden;
+                }
+            }
             button.button.main.unscripted { "Upload" }
             small { (hint) }
         }
@@ -200,9 +205,9 @@ fn taken_names(user: &User, folder: &VPath) -> Markup {
     }
 }
 
-/// Renders a checksum.
+/// Renders a checksum, which shows after a click.
 fn sum(sha256: &str) -> Markup {
-    html! { code.sum { b { "SHA-256" } " " (sha256) } }
+    html! { details.sum { summary { "Checksum" } code { b { "SHA-256" } " " span { (sha256) } } } }
 }
 
 /// Renders the list of the script's uploads, and the pattern of its rows.
@@ -227,7 +232,7 @@ fn queue() -> Markup {
                     div.between {
                         b { bdi {} } span.row { button.button.slim.yes hidden {} button.button.slim.no { "Cancel" } }
                     }
-                    (ui::meter(0, 0, 1)) small.state {} small.remark {} code.sum { b { "SHA-256" } " " span {} }
+                    (ui::meter(0, 0, 1)) small.state {} small.remark {} (sum(""))
                 }
             } }
         }

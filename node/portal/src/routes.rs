@@ -22,7 +22,7 @@ pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Re
     let wants_page = crate::call::wants_page(request.headers(), request.uri().path());
     let call = match Call::new(Arc::clone(&client), request) {
         Ok(call) => call,
-        Err(failure) if wants_page => return pages::turned_away(&client.portal.config.title, &failure),
+        Err(failure) if wants_page => return pages::turned_away(&client.portal.config.brand, &failure),
         Err(failure) => return failure.into_json(),
     };
     let mut response = route(&call).await.unwrap_or_else(|failure| explain(&call, failure));
@@ -59,7 +59,9 @@ async fn route(call: &Call) -> Outcome {
         (_, "files", _) => files::serve(call, rest).await,
         (_, "api", _) => sftpgo::serve(call, rest).await,
         (_, "link", _) => guest::serve(call, rest).await,
-        ("GET" | "HEAD", "assets", _) => pages::SITE.asset(address, call.head.uri.query()).ok_or_else(not_found),
+        ("GET" | "HEAD", "assets", _) => {
+            call.portal.config.brand.site.asset(address, call.head.uri.query()).ok_or_else(not_found)
+        }
         ("GET" | "HEAD", "", "") => login::start(call).await,
         ("GET" | "HEAD", "login", "") => Ok(login::show(call)),
         ("POST", "login", "") => login::log_in(call).await,

@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
+use crate::brand::Brand;
 use crate::client;
 use crate::forwarding::ProxyWarning;
 use crate::guest::Pace;
@@ -31,7 +32,7 @@ pub struct Config {
     /// The start of links' addresses. If it is empty, the address of the request applies.
     pub public_url: String,
     pub proxies: TrustedProxies,
-    pub title: String,
+    pub brand: Brand,
     pub login_time: Duration,
     pub sign_on: Option<SignOn>,
     pub max_link_days: u32,

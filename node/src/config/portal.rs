@@ -2,12 +2,16 @@
 
 use std::path::PathBuf;
 
+use anyhow::Context;
 use flotilla_api::{AddressHeader, TrustedProxies};
+use flotilla_portal::{Accent, Brand, Logo, NoColour};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Listen;
 use super::check::ProblemCollector;
+
+const MAX_CONTACT_CHARACTERS: usize = 300;
 
 /// The portal for partners. Timeouts, penalties and connection limits are those of `[sftp]`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -25,6 +29,12 @@ pub struct PortalSection {
     pub proxy_header: AddressHeader,
     /// The name on every page.
     pub title: String,
+    /// A PNG, JPEG, WebP or SVG image of at most 1 MiB. Pages show it on white.
+    pub logo_file: Option<PathBuf>,
+    /// The colour of the bar, the buttons and the links, such as `#0a66b2`. Pages darken or lighten it as far as text needs.
+    pub accent_color: String,
+    /// A line of plain text on every page that says whom to ask, of at most 300 characters.
+    pub contact: String,
     /// How long a login lasts.
     #[schemars(range(min = 1, max = 720))]
     pub login_hours: u32,
@@ -53,6 +63,9 @@ impl Default for PortalSection {
             trusted_proxies: Vec::new(),
             proxy_header: AddressHeader::default(),
             title,
+            logo_file: None,
+            accent_color: String::new(),
+            contact: String::new(),
             login_hours: 12,
             max_link_days: 30,
             sign_on: None,
@@ -65,7 +78,28 @@ impl PortalSection {
         Ok(TrustedProxies { addresses: super::sftp::ranges(&self.trusted_proxies)?, header: self.proxy_header })
     }
 
+    /// Reads the logo's file.
+    pub fn brand(&self) -> anyhow::Result<Brand> {
+        let logo = self.logo().context("portal.logo_file")?;
+        Ok(Brand::new(self.title.clone(), self.contact.clone(), logo, self.accent()?))
+    }
+
+    pub(super) fn logo(&self) -> anyhow::Result<Option<Logo>> {
+        let Some(file) = &self.logo_file else { return Ok(None) };
+        Logo::read(file).map(Some).with_context(|| file.display().to_string())
+    }
+
+    fn accent(&self) -> Result<Option<Accent>, NoColour> {
+        if self.accent_color.is_empty() { Ok(None) } else { self.accent_color.parse().map(Some) }
+    }
+
     pub(super) fn check(&self, found: &mut ProblemCollector<'_>) {
+        if let Err(error) = self.accent() {
+            found.note("portal.accent_color", error.to_string(), "give one such as \"#0a66b2\"");
+        }
+        if self.contact.chars().count() > MAX_CONTACT_CHARACTERS {
+            found.note("portal.contact", "it is too long", format!("give at most {MAX_CONTACT_CHARACTERS} characters"));
+        }
         if let Some(open) = self.listen.iter().find(|listen| self.tls.is_none() && !listen.address.ip().is_loopback()) {
             let what = format!("missing, but {} is not on loopback", open.address);
             found.note("portal.tls", what, "give certificate_file and key_file");

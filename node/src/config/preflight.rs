@@ -14,7 +14,7 @@ use rustix::io::Errno;
 
 use super::check::ProblemCollector;
 use super::problem::Problem;
-use super::{Config, Layers};
+use super::{Config, Layers, PortalSection};
 use crate::identity::Identity;
 use crate::listener_tls::Section;
 use crate::{addresses, admin_tls, pem_files};
@@ -69,6 +69,9 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     log_file(config, &mut found);
     hook(config, &mut found);
     notifier(config, &mut found);
+    if let Some(Err(error)) = config.served_portal().map(PortalSection::logo) {
+        found.note("portal.logo_file", format!("{error:#}"), "give an image that the service's user can read");
+    }
     for section in config.sign_on_sections() {
         if let Err(error) = crate::sign_on::open(section) {
             found.note(section.key, format!("{error:#}"), "see docs/sign-on.md");

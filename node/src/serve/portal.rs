@@ -27,7 +27,7 @@ pub(super) fn start(
         certificate: certificates.of(Section::Portal),
         public_url: portal.public_url.clone(),
         proxies: portal.proxies()?,
-        title: portal.title.clone(),
+        brand: portal.brand()?,
         login_time: Duration::from_secs(u64::from(portal.login_hours) * 3_600),
         sign_on: config.portal_sign_on().map(crate::sign_on::open).transpose()?,
         max_link_days: portal.max_link_days,

@@ -37,7 +37,7 @@ export async function audit(page, name) {
 
 /** Finds the markup and the direction characters of the hostile names. It runs in the browser. */
 function findUnescapedText() {
-  const elements = Array.from(document.querySelectorAll("img"), (element) => element.outerHTML);
+  const elements = Array.from(document.querySelectorAll("img:not(.brand > img)"), (element) => element.outerHTML);
   const lines = `${document.title}\n${document.body.textContent}`.match(/.*\u202e.*/g) ?? [];
   return [...elements, ...lines].map((text) => `not escaped: ${text}`);
 }

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { after, before } from "node:test";
 import { BALANCER_SETTINGS, Balancer, PORTAL_SETTINGS } from "./balancer.js";
-import { logIn, openTab } from "./browser.js";
+import { logIn, openTab, see } from "./browser.js";
 import { Cluster, PASSWORD } from "./cluster.js";
 
 /** @param {Buffer} data */
@@ -12,12 +12,24 @@ export const sha256 = (data) => createHash("sha256").update(data).digest("hex");
 /** @param {string} name @param {Buffer} buffer */
 export const file = (name, buffer = Buffer.from(name)) => ({ name, buffer, mimeType: "application/octet-stream" });
 
-/** @param {string} name @param {import("playwright-core").Browser} browser */
-export function startPortal(name, browser) {
+/** Waits for a stored file's checksum, and opens it. @param {import("./browser.js").Page} page @param {Buffer} data */
+export async function seeChecksum(page, data) {
+  await page
+    .locator(".sum", { hasText: sha256(data) })
+    .getByText("Checksum")
+    .click();
+  await see(page, sha256(data));
+}
+
+/**
+ * @param {string} name @param {import("playwright-core").Browser} browser
+ * @param {(folder: string) => string} settings Returns further lines of TOML.
+ */
+export function startPortal(name, browser, settings = () => "") {
   const cluster = new Cluster(name);
   const balancer = new Balancer();
   before(async () => {
-    await cluster.start(3, `${BALANCER_SETTINGS}\n${PORTAL_SETTINGS}`);
+    await cluster.start(3, `${BALANCER_SETTINGS}\n${PORTAL_SETTINGS}\n${settings(cluster.folder)}`);
     await balancer.start(cluster);
   });
   after(() => Promise.all([browser.close(), cluster.stop()]));

@@ -36,6 +36,15 @@ impl Visit<'_> {
         self.find_dropped(|id| id.visit == visit).is_some()
     }
 
+    /// Returns the number of files that this visit is known to have stored.
+    pub fn count_stored_files(&self) -> usize {
+        let folder = self.drop_id(&VPath::root(), FOLDER);
+        let is_own_file = |id: &DropId| id.visit == folder.visit && id.content != folder.content;
+
+        let state = self.call.core().state();
+        state.dropped_files(self.guest.link.id()).iter().filter(|file| file.is_stored && is_own_file(&file.id)).count()
+    }
+
     /// Returns whether this visit has stored the file. Fails if that is in doubt.
     pub(super) fn has_stored(&self, file: DropId) -> Outcome<bool> {
         match self.find_dropped(|id| *id == file) {

@@ -11,8 +11,8 @@ use maud::{Markup, html};
 
 use super::folder::{Folder, cells, keep_order};
 use super::{
-    after_files, csrf, done, field, framed, links, problem, queue, selection, taken_names, trail, upload_form,
-    with_status,
+    after_files, collection, csrf, done, field, framed, links, problem, queue, selection, taken_names, trail,
+    upload_form, with_status,
 };
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
@@ -57,12 +57,17 @@ pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
     };
     let has_rows = listed.as_ref().is_some_and(|listed| !listed.rows.is_empty());
     let toolbar = selection::toolbar(call, folder, &may).filter(|_| has_rows);
-    let rules = html! { (taken_names(&holder.user, folder)) (retention(&holder.user, folder)) };
+    let is_collected = collection::is_collected(call, &holder.user, folder);
+    let rules = html! {
+        (taken_names(&holder.user, folder))
+        @if is_collected { (collection::note(listed.is_some())) }
+        (retention(&holder.user, folder))
+    };
 
     let content = html! {
         (ui::heading(trail("/browse", "Home", folder, ""), rules, buttons))
         div.split {
-            section.card.tall aria-label="Files" {
+            section.card.tall aria-label="Files" data-collected[is_collected] {
                 @if let Some(listed) = &listed {
                     (listed.header())
                     @if let Some(toolbar) = &toolbar { (toolbar) }
@@ -87,7 +92,8 @@ pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
                 }
                 @if may(Permission::Upload) {
                     @let hint = html! { span.scripted { "You can also drop folders, anywhere on this page." } };
-                    (upload_form(&format!("{here}?do=upload"), &path::url("/files", folder), csrf(call), hint))
+                    @let target = path::url("/files", folder);
+                    (upload_form(&format!("{here}?do=upload"), &target, csrf(call), may(Permission::CreateDirs), hint))
                 }
             }
             div.stack.side { (queue()) (space(session, folder).await?) }
@@ -145,9 +151,9 @@ fn row(
     ];
     let label = html! { (if is_folder { Icon::Folder } else { Icon::File }) (ui::text(&name)) };
     let link = html! {
-        @if !can_open { (label) }
-        @else if kind == FileKind::File { a.name href=(path::url("/files", &path)) data-file { (label) } }
-        @else { a.name href=(page) { (label) } }
+        @if !can_open { span.label { (label) } }
+        @else if kind == FileKind::File { a.name.label href=(path::url("/files", &path)) data-file { (label) } }
+        @else { a.name.label href=(page) { (label) } }
     };
     html! { tr.dir[is_folder] {
         @if is_selectable { td.pick { (selection::check_box(entry)) } }
@@ -169,8 +175,11 @@ fn row(
 fn kept_row(entry: &DirEntry, has_check_boxes: bool) -> Markup {
     html! { tr.kept.soft {
         @if has_check_boxes { td.pick {} }
-        td.name { (Icon::Pause) (ui::text(path::shown(&entry.name))) span.pill.warn { "Interrupted" } }
-        td.n { (size::display(entry.stat.size)) " so far" }
+        td.name {
+            span.label { (Icon::Pause) (ui::text(path::shown(&entry.name))) span.pill.warn { "Interrupted" } }
+            small.slender { (size::display(entry.stat.size)) " so far" }
+        }
+        td.n.roomy { (size::display(entry.stat.size)) " so far" }
         td.wide { "Upload the same file to go on" }
         td.n { button.button.slim.scripted data-choose { "Resume" } }
     } }

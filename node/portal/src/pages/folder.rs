@@ -182,13 +182,15 @@ impl Folder {
         } }
     }
 
-    /// Renders the heads of the columns for name, size and date. On a phone, the date stands below the name.
+    /// Renders the heads of the columns for name, size and date. On a phone, size and date stand below the name.
     pub fn column_heads(&self) -> Markup {
         html! {
             th.name aria-sort=[self.direction(Column::Name)] {
-                (self.sort_link(Column::Name, "Name")) span.slender { (self.sort_link(Column::Date, "Changed")) }
+                (self.sort_link(Column::Name, "Name"))
+                span.slender { (self.sort_link(Column::Size, "Size")) }
+                span.slender { (self.sort_link(Column::Date, "Changed")) }
             }
-            th.n aria-sort=[self.direction(Column::Size)] { (self.sort_link(Column::Size, "Size")) }
+            th.n.roomy aria-sort=[self.direction(Column::Size)] { (self.sort_link(Column::Size, "Size")) }
             th.wide aria-sort=[self.direction(Column::Date)] { (self.sort_link(Column::Date, "Changed")) }
         }
     }
@@ -232,10 +234,11 @@ impl Folder {
 pub(super) fn cells(entry: &DirEntry, name: Markup) -> Markup {
     let seconds = entry.stat.mtime.0;
     let date = html! { @if seconds > 0 { (ui::time(seconds.unsigned_abs().saturating_mul(1_000))) } };
+    let size = (entry.stat.kind == FileKind::File).then(|| ui::bytes(entry.stat.size));
 
     html! {
-        td.name { (name) small.slender { (date) } }
-        td.n { @if entry.stat.kind == FileKind::File { (ui::bytes(entry.stat.size)) } }
+        td.name { (name) small.slender { @if let Some(size) = &size { (size) @if seconds > 0 { " · " } } (date) } }
+        td.n.roomy { @if let Some(size) = &size { (size) } }
         td.wide.soft { (date) }
     }
 }

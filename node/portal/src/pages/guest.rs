@@ -45,6 +45,9 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
                 @if !spec.message.is_empty() {
                     p.note { small { "Message from " (ui::text(&spec.name)) } br; (ui::text(&spec.message)) }
                 }
+                @if stored.is_empty() && let count @ 1.. = visit.count_stored_files() {
+                    p { "You have sent " (ui::plural(count, "file")) " through this link before." }
+                }
                 @if spec.kind == LinkKind::Drop && let Some(left) = left && (left > 0 || visit.has_sent_any()) {
                     @let hint = html! {
                         "Up to " span #left { (ui::count(left)) } " more, of " (size::display(spec.max_size)) " each. "
@@ -57,7 +60,7 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
                             }
                         }
                     };
-                    (upload_form(&visit.address, &visit.address, Markup::default(), hint))
+                    (upload_form(&visit.address, &visit.address, Markup::default(), spec.options.has_subfolders, hint))
                 }
             }
             @if spec.kind == LinkKind::Drop {
@@ -72,7 +75,8 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
             }
         }
     };
-    Ok(bare(visit.call, &title, "guest", content))
+    let class = if spec.kind == LinkKind::Drop { "guest" } else { "guest listing" };
+    Ok(bare(visit.call, &title, class, content))
 }
 
 fn stored_row(name: &[u8], Stored { size, sha256, .. }: &Stored) -> Markup {
@@ -91,7 +95,7 @@ async fn files(visit: &Visit<'_>, below: &VPath) -> Outcome<Markup> {
 
     if spec.kind != LinkKind::Folder {
         let file = DirEntry { name: visit.path.name().into(), stat: visit.stat_file(&turn).await? };
-        let heads = html! { th.name { "Name" } th.n { "Size" } th.wide { "Changed" } };
+        let heads = html! { th.name { "Name" } th.n.roomy { "Size" } th.wide { "Changed" } };
         return Ok(table(visit, below, heads, &[file]));
     }
 
@@ -126,10 +130,10 @@ fn table(visit: &Visit<'_>, below: &VPath, heads: Markup, entries: &[DirEntry]) 
                 @let name = ui::text(path::shown(&entry.name));
                 @let address = path::url(&visit.address, &below.join(&entry.name));
                 @if entry.stat.kind == FileKind::Directory {
-                    tr.dir { (cells(entry, html! { a.name href={ (address) "/" } { (Icon::Folder) (name) } })) td {} }
+                    tr.dir { (cells(entry, html! { a.name.label href={ (address) "/" } { (Icon::Folder) (name) } })) td {} }
                 } @else {
                     tr {
-                        (cells(entry, html! { (Icon::File) (name) }))
+                        (cells(entry, html! { span.label { (Icon::File) (name) } }))
                         td.n {
                             a.button.slim href=(address) data-file aria-label="Download" {
                                 (Icon::Down) span.roomy { "Download" }

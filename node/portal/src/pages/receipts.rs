@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use axum::response::IntoResponse;
-use flotilla_archive::text::csv_rows;
+use flotilla_archive::text::{BYTE_ORDER_MARK, csv_rows};
 use flotilla_html::{self as ui, Icon, Tone};
 use flotilla_model::event::{Detail, Event};
 use flotilla_model::{FileEvent, FileStatus, FileVerb, HTTP, PortalRight};
@@ -54,6 +54,15 @@ fn result(event: &Event, file: &FileEvent) -> (Tone, &'static str) {
     }
 }
 
+/// Returns the page's words for what was done. They differ from the export's only for an automation's successes.
+fn summary(event: &Event, file: &FileEvent) -> String {
+    let is_automation = file.protocol().name == flotilla_model::AutomationSpec::PROTOCOL;
+    if is_automation && file.status == FileStatus::Ok {
+        return if file.verb == FileVerb::Upload { "Copy made" } else { "Delivered" }.to_owned();
+    }
+    format!("{} · {}", action(file), result(event, file).1)
+}
+
 fn sha256(event: &Event) -> Option<String> {
     event
         .details
@@ -69,7 +78,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
     let (holder, Receipts { events, gaps, next }) = read(call, PAGE_ROWS).await?;
     let rows = html! {
         @for (event, file) in events.iter().filter_map(|event| Some((event, event.file()?))) {
-            @let (tone, word) = result(event, file);
+            @let (tone, _) = result(event, file);
             li {
                 (ui::mark(tone, tone.icon()))
                 div {
@@ -81,7 +90,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
                         (ui::time(file.at_ms))
                     }
                     small {
-                        (action(file)) " · " (word)
+                        b.result { (summary(event, file)) }
                         @if matches!(file.verb, FileVerb::Upload | FileVerb::Download) { " · " (ui::bytes(file.size)) }
                         " · " (protocol(file)) " · No. " (event.number)
                     }
@@ -90,7 +99,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
             }
         }
     };
-    let export = html! { a.button href="/receipts.csv" data-file { (Icon::Down) "Save as CSV" } };
+    let export = html! { a.button href="/receipts.csv?bom=true" data-file { (Icon::Down) "Save as CSV" } };
     let content = html! {
         (ui::heading("Receipts", "What was done with your files, over every protocol. A new one can take a moment.",
             export))
@@ -115,6 +124,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
 pub(crate) async fn export(call: &Call) -> Outcome {
     let (_, Receipts { events, gaps, next }) = read(call, EXPORT_ROWS).await?;
     conditions::check_read(&call.head.headers, None)?;
+    let (mark, flag) = if call.flag("bom")? { (BYTE_ORDER_MARK, "&bom=true") } else { ("", "") };
     let time = |ms: u64| rfc3339((ms / 1_000).cast_signed());
     let note = |at: String, action: &str, text: String| {
         Vec::from_iter(
@@ -143,12 +153,12 @@ pub(crate) async fn export(call: &Call) -> Outcome {
     let gap = |gap: &RangeInclusive<u64>| {
         note(time(*gap.start()), "Gap", format!("Receipts may be missing until {}", time(*gap.end())))
     };
-    let older =
-        next.map(|next| note(String::new(), "More", format!("Older receipts are at /receipts.csv?before={next}")));
+    let older = next
+        .map(|next| note(String::new(), "More", format!("Older receipts are at /receipts.csv?before={next}{flag}")));
     let all = [COLUMNS.map(String::from).into()].into_iter().chain(gaps.iter().map(gap)).chain(rows).chain(older);
     let headers = [
         ("content-type", "text/csv; charset=utf-8".into()),
         ("content-disposition", path::attachment(b"receipts.csv")),
     ];
-    Ok((headers, csv_rows(all)).into_response())
+    Ok((headers, [mark.as_bytes(), &csv_rows(all)].concat()).into_response())
 }

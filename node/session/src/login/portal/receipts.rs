@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_archive::{ChainedEvent, EventFilter, Gap, Search};
 use flotilla_model::event::EventKind;
-use flotilla_model::{FileEvent, FileVerb, Permission, User};
+use flotilla_model::{AutomationSpec, FileEvent, FileVerb, Permission, User};
 
 use super::{PortalRefusal, unavailable};
 use crate::core::Core;
@@ -40,6 +40,9 @@ impl Core {
         // A name that one storage hides stays hidden on all, so case is ignored.
         let (view, mut events) = (StorageUser::new(Arc::clone(user), true), page.events);
         events.retain(|event| event.index >= user.incarnation);
+        for event in &mut events {
+            hide_target(&view, event);
+        }
         events.retain(|event| {
             if let EventKind::FileEventsInDoubt { since, .. } = &event.fact {
                 gaps.push(since.0..=event.wall.0);
@@ -48,6 +51,19 @@ impl Core {
         });
         Ok(Receipts { events, gaps, next })
     }
+}
+
+/// Shows an automation's move to a place that the user cannot see like a move out of the user's view. Otherwise the
+/// file would leave its folder without a receipt.
+fn hide_target(user: &StorageUser, event: &mut ChainedEvent) {
+    let Some(file) = event.file() else { return };
+    let is_move = file.verb == FileVerb::Rename && file.protocol().name == AutomationSpec::PROTOCOL;
+    if !is_move || is_visible(user, file) {
+        return;
+    }
+
+    let removal = FileEvent { verb: FileVerb::Delete, target: Vec::new(), ..file.clone() };
+    Arc::make_mut(&mut event.event).fact = EventKind::File(removal.into());
 }
 
 /// A job works on names that the user has not given, so the user must be able to list them.
