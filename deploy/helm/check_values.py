@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 import tempfile
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -136,6 +137,22 @@ def the_usual_values_reach_their_objects() -> None:
     assert objects["PrometheusRule"]["spec"] == alerts, "copy prometheus/flotilla.rules.yml to the chart's alerts.yml"
 
 
+def the_portals_brand_reaches_its_configuration_as_it_was_typed() -> None:
+    contact = 'Müller & Söhne, "EDI" \\ <edi@example.com>'
+    values = {"title": "Acme's files", "logoConfigMap": "brand", "accentColor": "#b00020", "contact": contact}
+    objects = render(*BUCKET, *(f"--set-literal=portal.{key}={value}" for key, value in values.items()))
+
+    (text,) = [text for text in objects["ConfigMap-config"]["data"].values() if "[portal]" in text]
+    portal = tomllib.loads(text)["portal"]
+    assert (portal["title"], portal["accent_color"], portal["contact"]) == ("Acme's files", "#b00020", contact)
+
+    spec = pod(objects)["spec"]
+    mounts = {mount["name"]: mount["mountPath"] for mount in spec["containers"][0]["volumeMounts"]}
+    (volume,) = [volume["name"] for volume in spec["volumes"] if volume.get("configMap") == {"name": "brand"}]
+    assert portal["logo_file"] == f"{mounts[volume]}/logo"
+    assert "accentColor" in refusal(*BUCKET, "--set", "portal.accentColor=red")
+
+
 def more_replicas_restart_no_pod() -> None:
     five = render("--set", "join.existingSecret=join,replicas=5")
 
@@ -149,4 +166,5 @@ if __name__ == "__main__":
     the_share_can_go_only_beside_an_object_store()
     absent_values_mean_the_old_behaviour()
     the_usual_values_reach_their_objects()
+    the_portals_brand_reaches_its_configuration_as_it_was_typed()
     more_replicas_restart_no_pod()

@@ -90,6 +90,14 @@ portal:
   proxyProtocol: "off"
   # The addresses of an Ingress, which must send X-Forwarded-For and buffer nothing. Include no other pods.
   httpProxies: []
+  # The name on every page. Default: File exchange.
+  title: ""
+  # A ConfigMap whose key `logo` holds a PNG, JPEG, WebP or SVG image. The pods read it when they start.
+  logoConfigMap: ""
+  # Such as "#0a66b2". Keep the quotes, because YAML takes # for the start of a comment.
+  accentColor: ""
+  # A line on every page that says whom to ask.
+  contact: ""
 
 # Listens on IPv6 too, and gives the Services both kinds of addresses where the cluster has them.
 ipv6: false

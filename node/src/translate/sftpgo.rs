@@ -1,5 +1,6 @@
 //! Translates SFTPGo's `sftpgo.json`, and the `sftpgo.conf` of its first versions.
 
+mod branding;
 mod database;
 mod env_file;
 mod listeners;
@@ -26,6 +27,7 @@ pub fn translate(mut settings: Settings, source: &Path, url_file: &Path, accepte
     actions(&mut settings, &mut out);
     listeners::translate(&mut settings, &mut out)?;
     sign_on::translate(&mut settings, &url_file.with_file_name("sign-on.secret"), &mut out)?;
+    branding::translate(&mut settings, &mut out);
     transfers(&mut settings, &mut out)?;
     ssh(&mut settings, &mut out)?;
     users::translate(&mut settings, url_file, &mut out)?;

@@ -91,6 +91,21 @@ fn restrictions_of_sftpgo_that_a_node_has_are_carried_over() {
     assert!(out.notes["common.actions.execute_on"].ends_with("copy") && out.restrictions.is_empty());
 }
 
+#[test]
+fn the_web_clients_name_and_logo_become_the_portals() {
+    let branding = json!({"web_client": {"name": "Acme files", "logo_path": "/logo.svg"}});
+    let old = json!({"sftpd": {}, "httpd": {"static_files_path": "public", "bindings": [{"branding": branding}]}})
+        .to_string();
+
+    let out = attempt_beside(&old, &[], &[]).unwrap();
+    assert_eq!(settings(&out)["portal"], json!({"title": "Acme files"}));
+    assert!(out.notes["httpd.bindings.0.branding.web_client.logo_path"].contains("public/logo.svg: No such file"));
+
+    let old = old.replace("public", ".");
+    let out = attempt_beside(&old, &[("logo.svg", "<svg xmlns='http://www.w3.org/2000/svg'/>")], &[]).unwrap();
+    assert!(settings(&out)["portal"]["logo_file"].as_str().unwrap().ends_with("/logo.svg"));
+}
+
 fn with_oidc(changes: Value, binding: Value) -> Translation {
     let mut oidc = json!({"config_url": "https://id.example.com", "client_id": "sftpgo", "client_secret": "hush",
         "redirect_base_url": "https://files.example.com", "username_field": "email"});

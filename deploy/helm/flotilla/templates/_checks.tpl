@@ -6,6 +6,7 @@ sftp.service.type sftp.service.port sftp.service.annotations sftp.service.extern
 sftp.service.loadBalancerSourceRanges sftp.service.loadBalancerClass sftp.service.loadBalancerIP
 sftp.proxyProtocol sftp.trustedProxies ftp
 portal.enabled portal.tlsSecret portal.publicUrl portal.proxyProtocol portal.httpProxies
+portal.title portal.logoConfigMap portal.accentColor portal.contact
 portal.service.type portal.service.port portal.service.annotations
 portal.service.loadBalancerSourceRanges portal.service.loadBalancerClass portal.service.loadBalancerIP
 ipv6 networkPolicy.enabled data.size data.storageClassName

@@ -49,6 +49,18 @@ data:
     ]
     tls = { certificate_file = "/etc/flotilla-portal-tls/tls.crt", key_file = "/etc/flotilla-portal-tls/tls.key" }
     public_url = {{ .Values.portal.publicUrl | quote }}
+    {{- with .Values.portal.title }}
+    title = {{ toJson . }}
+    {{- end }}
+    {{- if .Values.portal.logoConfigMap }}
+    logo_file = "/etc/flotilla-portal-logo/logo"
+    {{- end }}
+    {{- with .Values.portal.accentColor }}
+    accent_color = {{ toJson . }}
+    {{- end }}
+    {{- with .Values.portal.contact }}
+    contact = {{ toJson . }}
+    {{- end }}
     {{- if .Values.portal.httpProxies }}
     trusted_proxies = {{ .Values.portal.httpProxies | toJson }}
     proxy_header = "x-forwarded-for"

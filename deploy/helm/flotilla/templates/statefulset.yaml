@@ -176,6 +176,9 @@ spec:
             {{- end }}
             {{- if (.Values.portal).enabled }}
             - {name: portal-tls, mountPath: /etc/flotilla-portal-tls, readOnly: true}
+            {{- if .Values.portal.logoConfigMap }}
+            - {name: portal-logo, mountPath: /etc/flotilla-portal-logo, readOnly: true}
+            {{- end }}
             {{- end }}
             {{- range $index, $name := .Values.secrets }}
             - {name: secret-{{ $index }}, mountPath: /etc/flotilla-secrets/{{ $name }}, readOnly: true}
@@ -228,6 +231,11 @@ spec:
           secret:
             secretName: {{ required "portal.tlsSecret: name a TLS secret with the portal's certificate" .Values.portal.tlsSecret }}
             defaultMode: 0440
+        {{- with .Values.portal.logoConfigMap }}
+        - name: portal-logo
+          configMap:
+            name: {{ quote . }}
+        {{- end }}
         {{- end }}
         {{- range $index, $name := .Values.secrets }}
         - name: secret-{{ $index }}
