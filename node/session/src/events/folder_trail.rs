@@ -218,7 +218,7 @@ impl FolderTrail {
         known.has_partial_file || known.has_failed_since && is_other_file
     }
 
-    /// Returns whether another job for the file could repeat the last step of its last one. With `has_job`, that job is
+    /// Returns whether the file's earlier job may have brought it to its final target. With `has_job`, that job is
     /// only given up. It then knows the copies that it has stored, but not those in doubt.
     pub fn may_be_delivered(
         &self,
@@ -229,6 +229,8 @@ impl FolderTrail {
         has_job: bool,
     ) -> bool {
         let Some(job) = self.unfinished_job(automation, path, root, file) else { return false };
+
+        // A finished copy must not keep the file from its move, or a dismissed order could never be sent.
         let awaits_move = automation.spec.move_to.is_some() && !job.may_have_moved;
         !awaits_move && (job.last_outcome == Outcome::Unknown || !has_job)
     }

@@ -22,7 +22,8 @@ const MAX_COOLDOWN: Duration = Duration::from_secs(6 * 3_600);
 const COOLDOWN_FACTOR: u32 = 10;
 /// The minimum pause after a usage scan before an automation's job may request another.
 const MIN_JOB_COOLDOWN: Duration = Duration::from_secs(3);
-/// The part of a scan's duration that passes in timers. It costs nothing, so it does not lengthen a job's pause.
+/// The time that a request may wait for the nodes' next checks, before and after the scan itself. If it counted as work,
+/// even the scan of an empty folder would give jobs a pause of half a minute.
 const SCAN_LATENCY: Duration = Duration::from_secs(5);
 /// The number of schedule checks per scan interval.
 const SCHEDULE_STEPS: u32 = 100;

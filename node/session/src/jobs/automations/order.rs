@@ -14,8 +14,9 @@ use tokio::time::Instant;
 pub(super) use self::holds::{ALL_FOLDERS, Holds, folders_above};
 
 const MAX_PAUSE: Duration = Duration::from_secs(300);
-/// Nothing announces that a full target has been emptied, so its jobs look more often.
-const MAX_PAUSE_FOR_ROOM: Duration = Duration::from_secs(20);
+/// Nothing announces that a full target has been emptied, so its jobs look more often. Each look adds a session to the
+/// history, which a shorter pause would flood.
+const MAX_PAUSE_FOR_ROOM: Duration = Duration::from_secs(40);
 /// The time before a missing file is looked for again. The event of its rename may still be on its way.
 pub(super) const SECOND_LOOK: Duration = Duration::from_secs(2);
 
@@ -257,7 +258,7 @@ mod tests {
             delay(&mut order, 2, Cause::Failure);
         }
 
-        tokio::time::sleep(Duration::from_secs(30)).await;
+        tokio::time::sleep(Duration::from_secs(45)).await;
         assert_eq!([1, 2].map(|job| order.get(job).unwrap().may_start()), [true, false]);
     }
 

@@ -76,7 +76,7 @@ impl Mount {
     /// for that scan.
     async fn scans_for_room(&self, work: &Work, charge: &Charge, bytes: u64, files: u64) -> bool {
         let ledger = &self.session.services.ledger;
-        // Other programs take the files from an automation's target.
+        // Other programs take files from an automation's target. Their room would stay charged until the next scan.
         let is_job = RequestSource::current() == RequestSource::Automation;
         // A `pre-delete` hook may have moved files out of the home.
         let has_hook = self.config().actions.as_ref().is_some_and(|actions| actions.on.contains("pre-delete"));
