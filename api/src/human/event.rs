@@ -150,7 +150,7 @@ pub fn file_words<'a>(kind: &'a str, protocol: &str, names_target: bool) -> (&'a
 pub fn session_verb<'a>(kind: &'a str, protocol: &str) -> &'a str {
     match (kind, protocol) {
         ("session_opened", RetentionRun::PROTOCOL) => "had a retention run",
-        ("session_opened", AutomationSpec::PROTOCOL) => "had files copied or moved by an automation",
+        ("session_opened", AutomationSpec::PROTOCOL) => "got a session for an automation's jobs",
         _ => verb(kind),
     }
 }

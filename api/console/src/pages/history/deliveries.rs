@@ -20,7 +20,8 @@ impl Deliveries {
     pub fn take_from(events: &mut Vec<EventView>) -> Deliveries {
         let repeated = steps_with_outcomes(events);
         let mut deliveries = Deliveries::default();
-        // A call's job is an outcome, whose own job is the arrival. This leads from each of them to the shown event.
+        // The detail `job` is the number of the event's cause: a call follows an outcome, and an outcome an arrival. So
+        // each event's number must lead to the entry that shows it, or a call would not find the arrival.
         let mut shown_by = BTreeMap::new();
 
         for event in std::mem::take(events).into_iter().rev() {
@@ -50,7 +51,7 @@ impl Deliveries {
         let mut earlier = event;
         let mut sentences = Vec::new();
         for step in self.of(event) {
-            let is_named = earlier.object_type == step.object_type && earlier.object_name == step.object_name;
+            let is_named = (is_delivery(earlier) || is_call(earlier)) && earlier.object_name == step.object_name;
             sentences.push(sentence(step, is_named));
             earlier = step;
         }
@@ -76,8 +77,17 @@ impl Deliveries {
     }
 }
 
-/// Returns whether an automation's job has caused a file event, or has owned a session.
-pub fn is_by_automation(event: &EventView) -> bool {
+/// Removes the starts and ends of automations' sessions. These are no logins, and the outcomes say what they have done.
+pub fn remove_job_sessions(events: &mut Vec<EventView>) {
+    // Only a session's start names its protocol.
+    let starts = events.iter().filter(|event| event.kind == "session_opened" && is_by_automation(event));
+    let sessions = BTreeSet::from_iter(starts.map(|event| event.object_name.clone()));
+
+    let is_routine = |event: &EventView| ["session_opened", "session_closed"].contains(&event.kind.as_str());
+    events.retain(|event| !(is_routine(event) && sessions.contains(&event.object_name)));
+}
+
+fn is_by_automation(event: &EventView) -> bool {
     detail(event, "protocol") == AutomationSpec::PROTOCOL
 }
 
@@ -118,7 +128,7 @@ fn is_move_of(step: &EventView, outcome: &EventView) -> bool {
 
     match step.details.get("target").or(step.details.get("moved_to")) {
         Some(target) => target == detail(outcome, "moved_to"),
-        // The event of a tenant's user names no virtual folder.
+        // The event of a tenant's user names no virtual folder, so only the source's path can match it.
         None => step.object_name == detail(outcome, "path"),
     }
 }

@@ -7,7 +7,7 @@ use flotilla_cluster::login_monitor::RefusedLogin;
 use maud::{Markup, Render, html};
 
 use super::coverage::Coverage;
-use super::deliveries::{Deliveries, is_by_automation};
+use super::deliveries::{Deliveries, remove_job_sessions};
 use super::entry::{Entry, address};
 use super::{Found, file_entry};
 use crate::context::Context;
@@ -26,10 +26,8 @@ impl Timeline {
     pub fn of(cx: &Context, found: Found, names_users: bool) -> Timeline {
         let Found { mut page, coverage, names_files, names_kinds } = found;
 
-        // A job's session is no login, and its outcomes say what it has done.
         if !names_kinds {
-            let is_routine = |event: &EventView| ["session_opened", "session_closed"].contains(&event.kind.as_str());
-            page.events.retain(|event| !(is_routine(event) && is_by_automation(event)));
+            remove_job_sessions(&mut page.events);
         }
         let deliveries = Deliveries::take_from(&mut page.events);
 
