@@ -29,8 +29,8 @@ pub struct PortalSection {
     pub proxy_header: AddressHeader,
     /// The name on every page.
     pub title: String,
-    /// A PNG, JPEG, WebP or SVG image of at most 1 MiB. Pages show it on white.
-    pub logo_file: Option<PathBuf>,
+    /// The absolute path of a PNG, JPEG, WebP or SVG image of at most 1 MiB. Pages show it on white.
+    pub logo_file: PathBuf,
     /// The colour of the bar, the buttons and the links, such as `#0a66b2`. Pages darken or lighten it as far as text needs.
     pub accent_color: String,
     /// A line of plain text on every page that says whom to ask, of at most 300 characters.
@@ -63,7 +63,7 @@ impl Default for PortalSection {
             trusted_proxies: Vec::new(),
             proxy_header: AddressHeader::default(),
             title,
-            logo_file: None,
+            logo_file: PathBuf::new(),
             accent_color: String::new(),
             contact: String::new(),
             login_hours: 12,
@@ -85,7 +85,13 @@ impl PortalSection {
     }
 
     pub(super) fn logo(&self) -> anyhow::Result<Option<Logo>> {
-        let Some(file) = &self.logo_file else { return Ok(None) };
+        let file = &self.logo_file;
+        if file.as_os_str().is_empty() {
+            return Ok(None);
+        }
+
+        // The service has another working folder than the operator's `config check`.
+        anyhow::ensure!(file.is_absolute(), "{} is not an absolute path", file.display());
         Logo::read(file).map(Some).with_context(|| file.display().to_string())
     }
 

@@ -70,7 +70,7 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     hook(config, &mut found);
     notifier(config, &mut found);
     if let Some(Err(error)) = config.served_portal().map(PortalSection::logo) {
-        found.note("portal.logo_file", format!("{error:#}"), "give an image that the service's user can read");
+        found.note("portal.logo_file", format!("{error:#}"), "see docs/portal.md");
     }
     for section in config.sign_on_sections() {
         if let Err(error) = crate::sign_on::open(section) {
