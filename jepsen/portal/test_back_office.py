@@ -72,6 +72,7 @@ def test_the_brand_shows_before_a_login_after_it_and_to_guests(cluster, user):
         ("/logo'", "/absent.png'", "portal.logo_file.*absent.png: No such file"),
         ("/logo'", "'", "portal.logo_file.*not a file"),
         ("/logo'", "/large.png'", "portal.logo_file.*larger than 1 MiB"),
+        ("'/", "'", "portal.logo_file.*not an absolute path"),
         ("#B00020", "crimson", 'portal.accent_color.*"crimson" is not a colour'),
         ("Ask", "Ask" * 100, "portal.contact.*too long"),
     ],
@@ -149,10 +150,37 @@ def test_a_collected_order_reads_as_delivered_and_its_target_stays_unknown(user_
     receipts = soon(lambda: "Delivered" in (page := browser.get("/receipts").text) and page)
     folder, missing = browser.get("/browse/in").text, browser.get("/files/in/Müller.csv").text
     assert ["are collected" in page for page in [folder, missing, browser.get("/browse/").text]] == [True, True, False]
+    soon(lambda: "The file was not there" in browser.get("/receipts").text)
     assert not any(word in receipts + folder + missing for word in ["secret", orders.name])
 
     orders.cli("update", "--disable")
     assert "are collected" not in browser.get("/browse/in").text
+
+
+def test_a_folder_names_the_files_that_are_collected_and_is_watched_only_for_those(user_with):
+    user = user_with(permissions={"/": ["*"], "/out": ["list", "download"]})
+    Automation(user, f"--name *.csv --move-to folder:{Share(user.cluster).name} --after 1h")
+    browser = user.browser()
+    (user.home / "out").mkdir()
+
+    assert "Files named *.csv are collected" in words(browser.get("/browse/").text)
+    assert "collected" not in browser.get("/browse/out").text
+    for name, is_watched in [("order.xlsx", False), ("order.csv", True)]:
+        ok(user.basic().put(f"/files/{name}", data=b"order"))
+        assert ("data-awaits-collection" in browser.get("/browse/").text) == is_watched
+
+
+def test_a_partner_who_may_not_list_gets_receipts_only_for_its_own_orders(user_with):
+    user = user_with(permissions={"/": ["upload"]})
+    orders = Automation(user, f"--move-to folder:{Share(user.cluster).name} --call erp")
+    browser = user.browser()
+    (user.home / "foreign.csv").write_text("order")
+    orders.cli("run")
+    ok(user.basic().put("/files/own.csv", data=b"order"))
+    orders.await_calls(2)
+
+    receipts = soon(lambda: "Delivered" in (page := browser.get("/receipts").text) and page)
+    assert (receipts.count("/own.csv"), "foreign" in receipts) == (2, False)
 
 
 def test_a_pages_export_has_a_byte_order_mark_and_a_scripts_has_none(user, console):
@@ -174,7 +202,7 @@ def test_one_order_is_one_entry_of_a_timeline(user, console):
     client = user.client()
     client.write("in/a.csv", b"order")
     orders.await_calls(1)
-    soon(lambda: '"Move"' in user.script().get("/receipts.csv").text)
+    soon(lambda: "jobs are done" in console.page(f"history?user={user.name}&kind=logins"))
 
     for page in [f"user?name={user.name}", f"history?user={user.name}", f"history?user={user.name}&name=a.csv"]:
         (entry,) = [entry for entry in entries(console, page) if "a.csv" in entry or "utomation" in entry]
@@ -185,7 +213,7 @@ def test_one_order_is_one_entry_of_a_timeline(user, console):
     for name in "bcd":
         client.write(f"in/{name}.csv", b"order")
     orders.await_calls(4)
-    soon(lambda: any("An automation delivered 3 of them" in one for one in entries(console, f"user?name={user.name}")))
+    soon(lambda: any("An automation delivered 4 of them" in one for one in entries(console, f"user?name={user.name}")))
 
 
 def test_a_guest_sees_how_many_files_it_has_sent(cluster, user):

@@ -19,7 +19,7 @@ const MAX_PAUSE_MS = 10_000;
 /** A request counts as lost after this time without progress. */
 const SILENCE_MS = 120_000;
 const MAX_FILES = 10_000;
-/** A smaller file is not worth a second question to the server, about a part that it may have kept. */
+/** For a smaller file, the first attempt does not ask for a kept part. That request would slow a folder of small files. */
 const MIN_RESUMED_BYTES = 1 << 20;
 /** The list of a collected folder is checked for this long, ever less often. */
 const WATCH_MS = 15 * 60_000;
@@ -314,9 +314,11 @@ async function prepare(item, file) {
   const isSmall = file.size < MIN_RESUMED_BYTES;
   let early;
 
-  // A taken or refused name must show before the reading. A guest's names depend on the content, so they cannot.
+  // The first request asks only about the name, so that nobody waits for the reading of a file that is then refused.
+  // A guest skips it, because only the hash tells a repeated file from another of the same name.
   if (!item.sha256 && !one(".guest")) {
-    // Without the hash, the server finds no kept part. It could then refuse a resume that fits the quota.
+    // The real tag is the hash, so the server finds no kept part yet. With the real length, it would remove that part
+    // to make room, or refuse a resume that fits the quota.
     early = await ask(item, { "upload-tag": "unread" }, isSmall ? file.size : 0);
     if (early.status !== 204) return early;
   }
@@ -474,7 +476,10 @@ function showReading(item, prefix, length, total) {
   one("rect", item.row).setAttribute("width", `${(100 * length) / total}%`);
 }
 
-/** Only in Chromium does any read show a change. Other browsers must read all again. @param {Item} item @param {File} file */
+/**
+ * Chromium refuses to read even one byte of a changed file. Other browsers do not, so they must hash it again.
+ * @param {Item} item @param {File} file
+ */
 async function isUnchanged(item, file) {
   if (navigator.userAgent.includes("Chrome/")) return hasLastByte(file);
   return (await hashOf(item, file, "Checking")) === item.sha256;
@@ -571,17 +576,20 @@ async function load(address, { isRefresh = false, body } = {}) {
 /** The timer of the next look at a collected folder. @type {ReturnType<typeof setTimeout> | undefined} */
 let nextLook;
 
-/** Drops the files that an automation has collected from the list, as long as the list has files. */
+/** Drops the files that an automation has collected from the list, until none is left to wait for. */
 function watchCollection(pause = 1_000, end = Date.now() + WATCH_MS) {
   clearTimeout(nextLook);
-  const list = one("[data-collected]");
-  if (!list || !one("tbody tr:not(.dir, .kept)", list) || document.hidden || Date.now() > end) return;
+  const list = one("[data-awaits-collection]");
+  if (!list || document.hidden || Date.now() > end) return;
 
   nextLook = setTimeout(async () => {
-    watchCollection(pause * 1.4, end);
     const response = await fetch(location.href, { headers: { accept: "text/html" } }).catch(() => null);
-    const fresh = one("[data-collected]", parse((await response?.text().catch(() => "")) ?? ""));
-    if (fresh && list.isConnected) renewList(list, fresh);
+    const fresh = one('[aria-label="Files"]', parse((await response?.text().catch(() => "")) ?? ""));
+    // A refusal ends the looks. At the user's session limit, each further one would be recorded as a refused login.
+    if (!fresh || !list.isConnected) return;
+
+    renewList(list, fresh);
+    watchCollection(pause * 1.4, end);
   }, pause);
 }
 
@@ -595,6 +603,7 @@ function renewList(list, fresh) {
   const entries = ":scope > :not(#upload)";
   for (const part of all(entries, list)) part.remove();
   list.prepend(...all(entries, fresh));
+  list.toggleAttribute("data-awaits-collection", fresh.hasAttribute("data-awaits-collection"));
   showLocalTimes();
   showSelection();
 }

@@ -9,10 +9,11 @@ use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
 use http::StatusCode;
 use maud::{Markup, html};
 
+use super::collection::Collection;
 use super::folder::{Folder, cells, keep_order};
 use super::{
-    after_files, collection, csrf, done, field, framed, links, problem, queue, selection, taken_names, trail,
-    upload_form, with_status,
+    after_files, csrf, done, field, framed, links, problem, queue, selection, taken_names, trail, upload_form,
+    with_status,
 };
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
@@ -57,17 +58,18 @@ pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
     };
     let has_rows = listed.as_ref().is_some_and(|listed| !listed.rows.is_empty());
     let toolbar = selection::toolbar(call, folder, &may).filter(|_| has_rows);
-    let is_collected = collection::is_collected(call, &holder.user, folder);
+    let collection = Collection::of(call, &holder.user, folder);
+    let awaits_collection = listed.as_ref().is_some_and(|listed| collection.awaits_any(&listed.rows));
     let rules = html! {
         (taken_names(&holder.user, folder))
-        @if is_collected { (collection::note(listed.is_some())) }
+        @if may(Permission::Upload) { (collection.note()) }
         (retention(&holder.user, folder))
     };
 
     let content = html! {
         (ui::heading(trail("/browse", "Home", folder, ""), rules, buttons))
         div.split {
-            section.card.tall aria-label="Files" data-collected[is_collected] {
+            section.card.tall aria-label="Files" data-awaits-collection[awaits_collection && may(Permission::Upload)] {
                 @if let Some(listed) = &listed {
                     (listed.header())
                     @if let Some(toolbar) = &toolbar { (toolbar) }
@@ -91,9 +93,10 @@ pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
                     header { h2 { "This folder takes files, but does not show them" } }
                 }
                 @if may(Permission::Upload) {
-                    @let hint = html! { span.scripted { "You can also drop folders, anywhere on this page." } };
+                    @let takes_folders = may(Permission::CreateDirs);
+                    @let hint = html! { @if takes_folders { span.scripted { "You can also drop folders, anywhere on this page." } } };
                     @let target = path::url("/files", folder);
-                    (upload_form(&format!("{here}?do=upload"), &target, csrf(call), may(Permission::CreateDirs), hint))
+                    (upload_form(&format!("{here}?do=upload"), &target, csrf(call), takes_folders, hint))
                 }
             }
             div.stack.side { (queue()) (space(session, folder).await?) }

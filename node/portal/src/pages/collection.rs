@@ -1,31 +1,72 @@
-//! Tells a partner that an automation collects a folder's files. It says nothing of the automation or its target.
+//! Tells a partner that an automation collects a folder's files. It says nothing of the automation's name or target.
 
-use flotilla_model::{AutomationSpec, Trigger, User};
-use flotilla_session::{Session, VPath};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use flotilla_html as ui;
+use flotilla_model::level::ORDERED_JOBS;
+use flotilla_model::{Automation, AutomationSpec, Trigger, User};
+use flotilla_session::{DirEntry, FileKind, Session, VPath};
 use http::StatusCode;
 use maud::{Markup, html};
 
 use crate::call::Call;
 use crate::failure::Failure;
 
-/// Returns whether an automation moves away files that arrive in a folder.
-pub(super) fn is_collected(call: &Call, user: &User, folder: &VPath) -> bool {
-    // The filters are about files, and any name will do.
-    let file = folder.join(b"file").absolute();
-    let collects = |spec: &AutomationSpec| {
-        let moves_arrivals = spec.trigger == Trigger::Arrival && spec.move_to.is_some() && !spec.is_disabled;
-        let watches_folder = spec.below(&file).is_some() && !spec.is_in_own_target(&user.username, &file);
-        moves_arrivals && watches_folder && spec.selects(user)
-    };
-
-    call.core().state().automations_near(user).any(|row| collects(&row.spec))
+/// The automations that move away files which arrive in one folder of a user.
+pub(super) struct Collection {
+    folder: VPath,
+    automations: Vec<Arc<Automation>>,
 }
 
-/// Renders the sentences for a collected folder. A user who may not list the folder gets no receipts of its moves.
-pub(super) fn note(is_listed: bool) -> Markup {
-    html! {
-        "Files are collected from this folder. "
-        @if is_listed { "They then leave the list, and your " a href="/receipts" { "receipts" } " show them as delivered. " }
+impl Collection {
+    pub fn of(call: &Call, user: &User, folder: &VPath) -> Collection {
+        // These two checks take the path of a file, but look only at its folder.
+        let file = folder.join(b"file").absolute();
+        let collects = |spec: &AutomationSpec| {
+            let watches_folder = spec.below(&file).is_some() && !spec.is_in_own_target(&user.username, &file);
+            let moves_arrivals = spec.trigger == Trigger::Arrival && spec.move_to.is_some() && !spec.is_disabled;
+            watches_folder && moves_arrivals && spec.selects(user)
+        };
+
+        let automations =
+            call.core().state().automations_near(user).filter(|row| collects(&row.spec)).cloned().collect();
+        Collection { folder: folder.clone(), automations }
+    }
+
+    /// Returns whether one of the listed entries is a file that will be collected.
+    pub fn awaits_any(&self, entries: &[DirEntry]) -> bool {
+        entries.iter().any(|entry| entry.stat.kind == FileKind::File && self.takes(&entry.name, entry.stat.size))
+    }
+
+    fn takes(&self, name: &[u8], size: u64) -> bool {
+        let path = self.folder.join(name).absolute();
+        self.specs().any(|spec| size >= spec.min_size && spec.path_mismatch(&path, ORDERED_JOBS).is_none())
+    }
+
+    fn specs(&self) -> impl Iterator<Item = &AutomationSpec> {
+        self.automations.iter().map(|row| &row.spec)
+    }
+
+    /// Renders the sentences that say which files are collected, if any are.
+    pub fn note(&self) -> Markup {
+        html! { @if !self.automations.is_empty() {
+            (self.subject()) " are collected from this folder. Your " a href="/receipts" { "receipts" }
+            " then show them as delivered. "
+        } }
+    }
+
+    /// Names the patterns, so that a partner sees why a file with another name stays.
+    fn subject(&self) -> Markup {
+        if self.specs().any(|spec| spec.names.is_empty()) {
+            return html! { "Files" };
+        }
+
+        let patterns = BTreeSet::from_iter(self.specs().flat_map(|spec| &spec.names));
+        if patterns.iter().any(|pattern| pattern.starts_with('!')) {
+            return html! { "Some files" };
+        }
+        html! { "Files named " @for (at, pattern) in patterns.iter().enumerate() { @if at > 0 { " or " } (ui::code(pattern)) } }
     }
 }
 
@@ -36,7 +77,7 @@ pub(crate) fn explain(call: &Call, session: &Session, file: &VPath, mut failure:
     }
 
     let user = call.core().state().user(session.username()).cloned();
-    if user.is_some_and(|user| is_collected(call, &user, &file.parent())) {
+    if user.is_some_and(|user| Collection::of(call, &user, &file.parent()).takes(file.name(), u64::MAX)) {
         failure.text =
             "the file is not here. Files are collected from this folder, and your receipts show which".into();
     }

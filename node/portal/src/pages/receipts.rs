@@ -7,6 +7,7 @@ use flotilla_archive::text::{BYTE_ORDER_MARK, csv_rows};
 use flotilla_html::{self as ui, Icon, Tone};
 use flotilla_model::event::{Detail, Event};
 use flotilla_model::{FileEvent, FileStatus, FileVerb, HTTP, PortalRight};
+use flotilla_session::FileError;
 use flotilla_session::login::portal::{Holder, Receipts};
 use maud::html;
 
@@ -54,13 +55,21 @@ fn result(event: &Event, file: &FileEvent) -> (Tone, &'static str) {
     }
 }
 
-/// Returns the page's words for what was done. They differ from the export's only for an automation's successes.
-fn summary(event: &Event, file: &FileEvent) -> String {
+/// Returns the page's tone and words for what was done. Scripts read the export, so that keeps its own words.
+fn summary(event: &Event, file: &FileEvent) -> (Tone, String) {
     let is_automation = file.protocol().name == flotilla_model::AutomationSpec::PROTOCOL;
     if is_automation && file.status == FileStatus::Ok {
-        return if file.verb == FileVerb::Upload { "Copy made" } else { "Delivered" }.to_owned();
+        return (Tone::Good, if file.verb == FileVerb::Upload { "Copy made" } else { "Delivered" }.to_owned());
     }
-    format!("{} · {}", action(file), result(event, file).1)
+
+    // A click on a collected file leaves this receipt. In red, it would suggest that the file is lost.
+    let is_missing = event.details.contains(&Detail::Reason(FileError::NotFound.to_string()));
+    if is_missing && file.verb == FileVerb::Download {
+        return (Tone::Soft, "Download · The file was not there".to_owned());
+    }
+
+    let (tone, word) = result(event, file);
+    (tone, format!("{} · {word}", action(file)))
 }
 
 fn sha256(event: &Event) -> Option<String> {
@@ -78,7 +87,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
     let (holder, Receipts { events, gaps, next }) = read(call, PAGE_ROWS).await?;
     let rows = html! {
         @for (event, file) in events.iter().filter_map(|event| Some((event, event.file()?))) {
-            @let (tone, _) = result(event, file);
+            @let (tone, summary) = summary(event, file);
             li {
                 (ui::mark(tone, tone.icon()))
                 div {
@@ -90,7 +99,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
                         (ui::time(file.at_ms))
                     }
                     small {
-                        b.result { (summary(event, file)) }
+                        b.result { (summary) }
                         @if matches!(file.verb, FileVerb::Upload | FileVerb::Download) { " · " (ui::bytes(file.size)) }
                         " · " (protocol(file)) " · No. " (event.number)
                     }

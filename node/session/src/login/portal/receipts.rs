@@ -1,11 +1,12 @@
 //! Reads a user's own file events from the history, for the user itself.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use flotilla_archive::{ChainedEvent, EventFilter, Gap, Search};
 use flotilla_model::event::EventKind;
-use flotilla_model::{AutomationSpec, FileEvent, FileVerb, Permission, User};
+use flotilla_model::{AutomationSpec, FileEvent, FileStatus, FileVerb, Permission, User, file_of};
 
 use super::{PortalRefusal, unavailable};
 use crate::core::Core;
@@ -43,22 +44,35 @@ impl Core {
         for event in &mut events {
             hide_target(&view, event);
         }
+        let sent = sent_paths(&view, &events);
         events.retain(|event| {
             if let EventKind::FileEventsInDoubt { since, .. } = &event.fact {
                 gaps.push(since.0..=event.wall.0);
             }
-            event.file().is_some_and(|file| is_visible(&view, file))
+            event.file().is_some_and(|file| is_visible(&view, file) || is_move(file) && sent.contains(&file.path))
         });
         Ok(Receipts { events, gaps, next })
     }
+}
+
+fn is_move(file: &FileEvent) -> bool {
+    matches!(file.verb, FileVerb::Rename | FileVerb::Delete) && file.protocol().name == AutomationSpec::PROTOCOL
+}
+
+/// Returns the paths to which the user has brought files. The user knows these names, even in a folder that it cannot list.
+fn sent_paths(user: &StorageUser, events: &[ChainedEvent]) -> BTreeSet<Vec<u8>> {
+    let is_sent = |file: &&FileEvent| {
+        let is_arrival = matches!(file.verb, FileVerb::Upload | FileVerb::Rename) && file.status == FileStatus::Ok;
+        is_arrival && !file.protocol().is_job() && is_visible(user, file)
+    };
+    events.iter().filter_map(|event| event.file()).filter(is_sent).map(|file| file_of(file).to_vec()).collect()
 }
 
 /// Shows an automation's move to a place that the user cannot see like a move out of the user's view. Otherwise the
 /// file would leave its folder without a receipt.
 fn hide_target(user: &StorageUser, event: &mut ChainedEvent) {
     let Some(file) = event.file() else { return };
-    let is_move = file.verb == FileVerb::Rename && file.protocol().name == AutomationSpec::PROTOCOL;
-    if !is_move || is_visible(user, file) {
+    if !is_move(file) || is_visible(user, file) {
         return;
     }
 
