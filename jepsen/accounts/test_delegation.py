@@ -102,10 +102,13 @@ def test_a_file_that_an_automation_has_moved_reads_as_moved(cluster, operator, u
     life = console.page(f"history/file?user={user.name}&path=/Order-4711.csv")
     listed = operator.terminal("events", "--user", user.name)
     target = f"folder:{inbox.name}/Order-4711.csv"
-    for text in [text_of(life), text_of(console.page("search?q=Order-4711.csv")), listed]:
+    for text in [text_of(life), listed]:
         assert "deleted /Order" not in text
         assert f"moved /Order-4711.csv to {'a virtual folder' if has_role else target}" in text
     assert "deleted /draft.txt" in listed and target in listed
+
+    found = text_of(console.page("search?q=Order-4711.csv"))
+    assert "deleted /Order" not in found and f"moved it to {target}" in found
 
     if has_role:
         outcomes = re.search(r'href="/web/admin/([^"]*)">Show the target', life)[1]
