@@ -371,8 +371,8 @@ def test_the_recipes_of_the_manual_work(cluster):
     [
         ("PUT .*/done/a", True, "kill"),
         pytest.param("GET .*/in/a", False, "kill", marks=pytest.mark.long),
-        pytest.param("DELETE .*/in/a", True, "kill", marks=pytest.mark.long),
-        pytest.param("DELETE .*/in/a", False, "freeze", marks=pytest.mark.long),
+        pytest.param("DELETE .*/in/a$", True, "kill", marks=pytest.mark.long),
+        pytest.param("DELETE .*/in/a$", False, "freeze", marks=pytest.mark.long),
     ],
 )
 def test_a_move_survives_its_runner_and_spares_a_newer_file(cluster, s3, held, only_answer, fault):
