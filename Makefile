@@ -81,7 +81,7 @@ test-needs:      ## install the other suites' clients, servers and tools, throug
 	@need=(); for pair in $(TEST_NEEDS); do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -e $$tool ] || need+=($${pair##*:}); done; \
 	ruby -rnet/sftp -red25519 -rbcrypt_pbkdf -e '' 2>/dev/null || need+=(ruby-net-sftp ruby-ed25519 ruby-bcrypt-pbkdf); \
-	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
+	/usr/bin/python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
 	if [ $${#need[@]} -gt 0 ]; then echo "installing for the tests: $${need[*]}"; \
 	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; $$sudo apt-get update -qq && $$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$${need[@]}" >/dev/null; \
 	else echo "what the tests need is here"; fi
@@ -180,7 +180,7 @@ gate-pytest:
 	jepsen/pytest.sh "$(SUITES)" $(TARGET)/debug/flotilla $(TARGET)/tmp \
 	  -m 'not long$(if $(MARKS), and $(MARKS))' --numprocesses 2 --dist loadfile $(ARGS)
 
-test-gate:       ## the gate's own scripts, and the inputs that .ci/suites lists (needs root and Node 20)
+test-gate:       ## the gate's own scripts, and the inputs that .ci/suites lists (needs root and Node 26)
 	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; venv pytest; "$$TOOLS/pytest/bin/pytest" --quiet -p no:cacheprovider --timeout 120 .ci/gate
 
 ##@ Packages and deployment
@@ -216,15 +216,15 @@ lint-console:
 	$(BROWSER_TESTS)/install.sh
 	npm --prefix $(BROWSER_TESTS) run --silent verify
 
-test-console: lint-console test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; some 5 minutes)
+test-console: lint-console test-programs ## the web console in Chromium, after its script's lints and types (needs Node 26; some 5 minutes)
 	@rm -rf target/test-reports/console
 	FLOTILLA=$(TARGET)/debug/flotilla .ci/twice console sh -c 'npm --prefix $(BROWSER_TESTS) test --silent >&2'
 
-test-firefox: test-programs ## the portal's uploads in Debian's Firefox (needs Node 20)
+test-firefox: test-programs ## the portal's uploads in Debian's Firefox (needs Node 26)
 	BROWSER=firefox $(BROWSER_TESTS)/install.sh
 	BROWSER=firefox FLOTILLA=$(TARGET)/debug/flotilla node --test --test-reporter=spec $(BROWSER_TESTS)/portal-uploads.test.js
 
-test-keycloak: test-programs ## sign-on in Chromium through Keycloak, which it gets from Maven (needs Node 20 and Java 17)
+test-keycloak: test-programs ## sign-on in Chromium through Keycloak, which it gets from Maven (needs Node 26 and Java 25)
 	$(BROWSER_TESTS)/install.sh
 	set -e; . jepsen/support/tools.sh $(TARGET)/tmp; install_keycloak; \
 	  KEYCLOAK=$$TOOLS/keycloak FLOTILLA=$(TARGET)/debug/flotilla node --test --test-reporter=spec $(BROWSER_TESTS)/sign-on.test.js
@@ -236,7 +236,7 @@ screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic,
 
 ##@ Real nodes with other clients and servers
 
-test-stores: test-needs test-programs ## nodes on SeaweedFS, MinIO, Ceph, Azurite, Swift and Tahoe-LAFS, with faults (needs micromamba, apt-get and Node 20; KEYSTONE=1 adds Keystone)
+test-stores: test-needs test-programs ## nodes on SeaweedFS, MinIO, Ceph, Azurite, Swift and Tahoe-LAFS, with faults (needs micromamba, apt-get and Node 26; KEYSTONE=1 adds Keystone)
 	jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 lint-java:

@@ -32,8 +32,7 @@ def folder_of(package):
 
 @each_suite
 def test_the_source_of_its_crates_and_their_dependencies_counts(suite, packages):
-    # This crate comes in by a patch of the workspace.
-    needed = [*suite.crates, "base2histogram"]
+    needed = list(suite.crates)
     for name in needed:
         for dependency in packages[name]["dependencies"]:
             is_built = dependency["kind"] != "dev" or name in suite.crates

@@ -27,7 +27,7 @@ jobs:
       # `make verify` and some tests install their Python packages from PyPI. The pytest suites use this version.
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
 
       - name: Install the build's tools, ShellCheck and the clients
         run: |

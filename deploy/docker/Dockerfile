@@ -1,6 +1,6 @@
 # syntax=docker/dockerfile:1
 # docker build -f deploy/docker/Dockerfile -t flotilla:latest .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends cmake python3 && rm -rf /var/lib/apt/lists/*

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use russh::client::{self, AuthResult, Handle};
 use russh_sftp::client::RawSftpSession;
-use russh_sftp::protocol::{FileAttributes, OpenFlags, StatusCode};
+use russh_sftp::protocol::{FileAttributes, OpenFlags, SftpHandle, StatusCode};
 use tokio::process::Command;
 use tokio::sync::watch;
 
@@ -266,7 +266,7 @@ impl Sftp {
     }
 
     /// Opens for writing with CREAT and TRUNC.
-    pub async fn create(&self, path: &str) -> Result<String, russh_sftp::client::error::Error> {
+    pub async fn create(&self, path: &str) -> Result<SftpHandle, russh_sftp::client::error::Error> {
         let flags = OpenFlags::WRITE | OpenFlags::CREATE | OpenFlags::TRUNCATE;
         Ok(self.raw.open(path, flags, FileAttributes::empty()).await?.handle)
     }

@@ -8,11 +8,11 @@ export PATH="$TOOLS/weed/bin:$TOOLS/minio/bin:$PATH:/usr/sbin:$TOOLS/vsftpd/usr/
 # Without cached bytecode, each start of Swift or Tahoe-LAFS compiles all of its modules.
 unset PYTHONDONTWRITEBYTECODE
 
-# venv NAME: makes a Python environment with exactly the packages of requirements/NAME.txt.
+# venv NAME [PYTHON]: makes a Python environment with exactly the packages of requirements/NAME.txt.
 venv() {
   if cmp --silent "$requirements/$1.txt" "$TOOLS/$1/requirements.txt"; then return; fi
 
-  python3 -m venv --clear "$TOOLS/$1"
+  "${2:-python3}" -m venv --clear "$TOOLS/$1"
   "$TOOLS/$1/bin/pip" install --quiet --no-compile --no-deps --requirement "$requirements/$1.txt"
   cp "$requirements/$1.txt" "$TOOLS/$1/requirements.txt"
 }
@@ -50,9 +50,8 @@ install_minio() {
   conda_packages minio "minio mc" minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41
 }
 
-# Later versions need Node 22.
 install_azurite() {
-  local package=azurite@3.35.0
+  local package=azurite@3.38.0
   if [ "$(cat "$TOOLS/azurite/packages" 2>/dev/null)" = $package ]; then return; fi
 
   npm install --silent --prefix "$TOOLS/azurite" --ignore-scripts --no-audit --no-fund $package
@@ -63,14 +62,16 @@ install_swift() {
   venv swift
 }
 
+# Tahoe-LAFS runs on Debian's Python, because its library pycddl has no build for Python 3.14 or later.
 install_tahoe() {
-  venv allmydata
+  venv allmydata /usr/bin/python3
 }
 
 install_stores() {
   install_weed
   venv sftpgo-client
-  if [ -n "${KEYSTONE:-}" ]; then venv keystone; fi
+  # Keystone runs on Debian's Python, because its library elementpath fails on Python 3.15.
+  if [ -n "${KEYSTONE:-}" ]; then venv keystone /usr/bin/python3; fi
 }
 
 # The package is only unpacked, because installing it would start a service.

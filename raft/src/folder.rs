@@ -197,7 +197,7 @@ pub fn read_value<T: serde::de::DeserializeOwned>(file: &Path) -> Result<Option<
 
 /// Replaces a small value atomically and durably. A power cut leaves either the old or the new value.
 pub fn write_value<T: Serialize>(file: &Path, value: &T) -> Result<(), FolderError> {
-    let body = postcard::to_stdvec(value).expect("records hold no type that postcard cannot encode");
+    let body = postcard::to_vec(value).expect("records hold no type that postcard cannot encode");
     let mut bytes = crc32fast::hash(&body).to_le_bytes().to_vec();
     bytes.extend_from_slice(&body);
     replace_file(file, &bytes).map_err(|error| FolderError::Io(file.to_owned(), error))

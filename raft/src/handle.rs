@@ -245,7 +245,7 @@ impl Cluster for Handle {
             last_log_index: metrics.last_log_index.unwrap_or(0),
             applied_index: self.shared.applied_index(),
             voters: membership.voter_ids().map(NodeId).collect(),
-            learners: membership.learner_ids().map(NodeId).collect(),
+            learners: membership.non_write_voter_ids().map(NodeId).collect(),
             quorum_ack_age_ms: quorum_ack,
             caught_up: self.shared.caught_up.load(Ordering::Acquire),
             trouble: self.trouble(),

@@ -118,7 +118,7 @@ impl MembershipTask {
             nodes: membership.nodes().map(|(node, address)| (*node, address.addr.clone())).collect(),
             wanted: wanted(&state),
             last_node: state.last_node().0,
-            ready: membership.learner_ids().filter(|node| alive(node) && close(node)).collect(),
+            ready: membership.non_write_voter_ids().filter(|node| alive(node) && close(node)).collect(),
         }
     }
 

@@ -14,6 +14,7 @@ mod memory;
 mod messages;
 mod outages;
 mod peers;
+mod raft_messages;
 mod server;
 mod service;
 mod tls;

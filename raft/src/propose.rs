@@ -43,5 +43,5 @@ pub struct ForwardedCommands {
 
 /// Returns the approximate size of a command in an entry, in bytes.
 pub fn size_of(envelope: &Envelope) -> usize {
-    postcard::experimental::serialized_size(envelope).unwrap_or(GROUP_BYTES)
+    postcard::serialized_size(envelope).unwrap_or(GROUP_BYTES)
 }

@@ -144,7 +144,7 @@ pub(crate) fn write_line(out: &mut impl Write, value: &impl Serialize) -> Result
 
 /// Returns the folder that contains a file.
 pub fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."))
+    path.parent().filter(|folder| !folder.is_empty()).unwrap_or(Path::new("."))
 }
 
 pub struct Writer {

@@ -1,6 +1,5 @@
 // A tour of every page on a busy cluster, with axe-core and screenshots.
 // This file takes longest, so its name sorts first: the others then run beside it.
-// Node 20 applies `--test-timeout` to a whole file, so that limit must hold this tour on a slow and busy machine.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";

@@ -74,7 +74,7 @@ async fn compile(cluster: &Path) -> Result<PathBuf> {
     let (source, library) = (cluster.join("clocks.c"), cluster.join("clocks.so"));
     std::fs::write(&source, RATES)?;
     let mut cc = Command::new("cc");
-    cc.args(["-O2", "-shared", "-fPIC", "-o"]).arg(&library).arg(&source);
+    cc.args(["-std=gnu23", "-O2", "-shared", "-fPIC", "-o"]).arg(&library).arg(&source);
     let output = cc.output().await.context("cc: the fault clock-rates needs a C compiler")?;
     ensure!(output.status.success(), "{}: {}", source.display(), String::from_utf8_lossy(&output.stderr));
     Ok(library)

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use fuser::{
-    AccessFlags, BackgroundSession, BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem,
-    FopenFlags, Generation, INodeNo, LockOwner, MountOption, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, SessionACL, TimeOrNow,
-    WriteFlags,
+    AccessFlags, BackgroundSession, Config, Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem,
+    FopenFlags, Generation, INodeNo, LockOwner, Mode, MountOption, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request,
+    SecurityContext, SessionACL, SetAttr, TimeOrNow, WriteFlags,
 };
 use parking_lot::Mutex;
 
@@ -213,28 +213,11 @@ impl Filesystem for FuseDisk {
         }
     }
 
-    fn setattr(
-        &self,
-        _: &Request,
-        ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        changed: Option<TimeOrNow>,
-        _: Option<SystemTime>,
-        _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
-        reply: ReplyAttr,
-    ) {
+    fn setattr(&self, _: &Request, ino: INodeNo, changes: SetAttr, _: Option<FileHandle>, _: bool, reply: ReplyAttr) {
         self.line.await_delegation(ino.0, true);
         let done = self.disk_to_change(ino.0).and_then(|disk| {
-            disk.set(ino.0, mode, (uid, gid), size)?;
-            disk.set_times(ino.0, accessed.map(time_of), changed.map(time_of))
+            disk.set(ino.0, changes.mode.map(|mode| mode.bits().into()), (changes.uid, changes.gid), changes.size)?;
+            disk.set_times(ino.0, changes.atime.map(time_of), changes.mtime.map(time_of))
         });
         match done.and_then(|()| self.attributes(ino.0)) {
             Ok(attributes) => reply.attr(&self.client.believes, &attributes),
@@ -252,22 +235,40 @@ impl Filesystem for FuseDisk {
 
     fn mknod(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         _: u32,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let body = if mode & 0o170_000 == 0o100_000 { empty_file() } else { Body::Other };
-        let owner = (request.uid(), request.gid());
-        self.entry(self.disk().make(parent.0, name, body, mode & !umask, owner), reply);
+        let (body, kind) = match kind {
+            FileType::RegularFile => (empty_file(), 0o100_000),
+            FileType::Socket => (Body::Other, 0o140_000),
+            FileType::NamedPipe => (Body::Other, 0o010_000),
+            _ => return reply.error(Errno::EPERM),
+        };
+        let owner = (owner.uid, owner.gid);
+        self.entry(self.disk().make(parent.0, name, body, kind | u32::from((mode & !umask).bits()), owner), reply);
     }
 
-    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, reply: ReplyEntry) {
-        let (body, owner) = (Body::Folder(Default::default()), (request.uid(), request.gid()));
-        self.entry(self.disk().make(parent.0, name, body, 0o040_000 | (mode & !umask), owner), reply);
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        umask: Mode,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let (body, owner) = (Body::Folder(Default::default()), (owner.uid, owner.gid));
+        self.entry(self.disk().make(parent.0, name, body, 0o040_000 | u32::from((mode & !umask).bits()), owner), reply);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -278,8 +279,17 @@ impl Filesystem for FuseDisk {
         answer(self.disk().remove(parent.0, name, true), reply);
     }
 
-    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        let (body, owner) = (Body::Link(target.as_os_str().to_owned()), (request.uid(), request.gid()));
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let (body, owner) = (Body::Link(target.as_os_str().to_owned()), (owner.uid, owner.gid));
         self.entry(self.disk().make(parent.0, name, body, 0o120_777, owner), reply);
     }
 
@@ -291,6 +301,7 @@ impl Filesystem for FuseDisk {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let (keep, swap) =
@@ -306,7 +317,7 @@ impl Filesystem for FuseDisk {
 
     fn link(&self, request: &Request, ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let linked = self.disk_to_change(parent.0).and_then(|disk| {
-            self.client.protocol.check_link(disk, ino.0, request.uid())?;
+            self.client.protocol.check_link(disk, ino.0, request.uid().expect("the mount maps no ids"))?;
             disk.link(ino.0, parent.0, name)
         });
         match linked {
@@ -315,7 +326,7 @@ impl Filesystem for FuseDisk {
         }
     }
 
-    fn open(&self, request: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, request: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         self.line.pass();
         let handle = self.open.lock().open(request.pid());
         reply.opened(FileHandle(handle), self.opened());
@@ -415,15 +426,18 @@ impl Filesystem for FuseDisk {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
+        _: bool,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let owner = (request.uid(), request.gid());
-        let made = self
-            .disk_to_change(parent.0)
-            .and_then(|disk| disk.make(parent.0, name, empty_file(), 0o100_000 | (mode & !umask), owner));
+        let owner = (owner.uid, owner.gid);
+        let made = self.disk_to_change(parent.0).and_then(|disk| {
+            disk.make(parent.0, name, empty_file(), 0o100_000 | u32::from((mode & !umask).bits()), owner)
+        });
         match made.and_then(|ino| self.attributes(ino)) {
             Ok(attributes) => {
                 self.disk().looked_up(attributes.ino.0);
@@ -443,11 +457,11 @@ impl Filesystem for FuseDisk {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         // Only extending is supported. For other modes, callers fall back to writing zeros.
-        if mode != 0 {
+        if !mode.is_empty() {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let stat = self.disk().stat(ino.0);

@@ -94,7 +94,7 @@ impl ShareLink {
     /// Returns whether to simulate a lost reply for the current request. The request then takes effect, but reports the
     /// error that a retransmission would get.
     pub fn loses_answer(&self) -> bool {
-        self.lost.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok()
+        self.lost.try_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok()
     }
 }
 

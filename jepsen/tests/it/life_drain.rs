@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flotilla_jepsen::client::{Sftp, SshLoginError, Upload, pattern};
 use flotilla_jepsen::fleet::Fleet;
+use russh_sftp::protocol::SftpHandle;
 use rustix::process::Signal;
 
 const SOON: Duration = Duration::from_secs(20);
@@ -19,7 +20,7 @@ async fn login(fleet: &Fleet, machine: usize) -> Sftp {
 }
 
 /// Starts an upload, writes its first 32 KiB, and returns the open handle.
-async fn begun(session: &Sftp, path: &str) -> String {
+async fn begun(session: &Sftp, path: &str) -> SftpHandle {
     let handle = session.create(path).await.unwrap();
     session.raw.write(handle.clone(), 0, pattern(0, 32_768)).await.unwrap();
     handle

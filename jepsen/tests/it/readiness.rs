@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_jepsen::client::{Sftp, openssh_sftp_by_password};
 use flotilla_jepsen::lab::{Lab, password_of};
+use russh_sftp::protocol::SftpHandle;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -24,7 +25,7 @@ async fn get(lab: &Lab, node: usize, path: &str) -> Value {
 }
 
 /// Checks that node 3 shows the figures of node 2, on which `busy` uploads to `handle`.
-async fn a_peer_shows_rates_and_health(lab: &Lab, busy: &Sftp, handle: &str) {
+async fn a_peer_shows_rates_and_health(lab: &Lab, busy: &Sftp, handle: &SftpHandle) {
     let questions = async || lab.rest(3).unwrap().metric("flotilla_report_requests_total", "").await.unwrap();
     let began = Instant::now();
     assert_eq!(questions().await, 0.0, "nobody has looked yet");

@@ -6,14 +6,14 @@
 
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
-use syn::{FnArg, ImplItem, ImplItemFn, ItemImpl, Lifetime, Path, ReturnType, Type, parse_quote};
+use syn::{FnArg, ImplItem, ImplItemFn, ItemImpl, Lifetime, Path, ReceiverKind, ReturnType, Type, parse_quote};
 
 /// Applies to an `impl` without generics. Its async methods take `&self` or `&mut self`, and a parameter may borrow
 /// only as `&T`.
 #[proc_macro_attribute]
 pub fn async_impl(_: proc_macro::TokenStream, input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     let mut block = syn::parse_macro_input!(input as ItemImpl);
-    let (_, implemented, _) = block.trait_.as_ref().expect("the impl of a trait");
+    let (implemented, _) = block.trait_.as_ref().expect("the impl of a trait");
     for item in &mut block.items {
         if let ImplItem::Fn(method) = item
             && method.sig.asyncness.is_some()
@@ -28,7 +28,8 @@ pub fn async_impl(_: proc_macro::TokenStream, input: proc_macro::TokenStream) ->
 fn forward(method: &ImplItemFn, implemented: &Path, own_type: &Type) -> TokenStream {
     let ImplItemFn { attrs, sig, block, .. } = method;
     let receiver = sig.receiver().expect("a method");
-    let (name, this, mutable) = (&sig.ident, receiver.self_token, receiver.mutability);
+    let ReceiverKind::Reference(_, _, mutable) = &receiver.kind else { panic!("a method that borrows `self`") };
+    let (name, this) = (&sig.ident, receiver.self_token);
     let output = match &sig.output {
         ReturnType::Type(_, output) => quote!(#output),
         ReturnType::Default => quote!(()),

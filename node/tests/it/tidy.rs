@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 30] = [
-    "base2histogram",
+const ORDER: [&str; 29] = [
     "flotilla-macros",
     "flotilla-russh",
     "flotilla-model",

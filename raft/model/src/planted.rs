@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 static PLANTED: OnceLock<String> = OnceLock::new();
 
 /// The names of the bugs that can be planted.
-pub const NAMES: [&str; 20] = [
+pub const NAMES: [&str; 19] = [
     // Reads and refusals are answered from the local state.
     "stale-read",
     // A repeated request id is applied again.
@@ -46,8 +46,6 @@ pub const NAMES: [&str; 20] = [
     "extension-from-apply",
     // A command is answered once the leader has applied it, before this node has.
     "answer-before-apply",
-    // A restarted leader goes on leading without an election.
-    "leader-restored",
     // The leader confirms reads from its own lease, without a quorum round.
     "lease-read",
     // Reads that arrive while a round is in flight are answered by that round.

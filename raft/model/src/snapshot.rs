@@ -113,7 +113,7 @@ pub enum SnapshotError {
     #[error("snapshot version {0} is newer than this program knows (2): start a newer program on this data")]
     NewerVersion(u8),
     #[error("snapshot is damaged: {0}")]
-    Damaged(#[from] postcard::Error),
+    Damaged(#[from] crate::codec::PostcardError),
     #[error("snapshot is damaged: {0}")]
     Misplaced(&'static str),
 }
@@ -250,8 +250,9 @@ fn rows_of<R: Row>(state: &State) -> impl Iterator<Item = (u8, Vec<u8>)> + Send 
     R::table(state).rows().map(|row| (R::TABLE, encoded(Vec::new(), row)))
 }
 
-fn encoded(head: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, head).expect("records hold no type that postcard cannot encode")
+fn encoded(mut head: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
+    crate::codec::append(&mut head, value);
+    head
 }
 
 /// Rebuilds a state from a snapshot, one chunk at a time.

@@ -93,15 +93,13 @@ impl Meter {
         self.rows += 1;
         self.buffer.clear();
         self.buffer.extend([table, u8::from(value.is_some())]);
-        let head = postcard::to_extend(key, std::mem::take(&mut self.buffer));
-        let bytes = match value {
-            None => head,
-            Some(value) => head.and_then(|head| postcard::to_extend(value, head)),
-        };
-        let bytes = bytes.expect("records hold no type that postcard cannot encode");
-        self.hasher.update((bytes.len() as u64).to_le_bytes());
-        self.hasher.update(&bytes);
-        self.buffer = bytes;
+        crate::codec::append(&mut self.buffer, key);
+        if let Some(value) = value {
+            crate::codec::append(&mut self.buffer, value);
+        }
+
+        self.hasher.update((self.buffer.len() as u64).to_le_bytes());
+        self.hasher.update(&self.buffer);
     }
     pub fn finish(self) -> [u8; 32] {
         self.hasher.finalize().into()

@@ -71,7 +71,7 @@ mod tests {
     fn an_earlier_release_reads_the_start() {
         let mut lineage = Lineage::first(7, 1);
         lineage.restart(2, None);
-        let bytes = postcard::to_stdvec(&lineage).unwrap();
+        let bytes = postcard::to_vec(&lineage).unwrap();
         assert_eq!(postcard::from_bytes::<StoreStart>(&bytes).unwrap(), lineage.start);
     }
 }

@@ -11,7 +11,7 @@ use flotilla_model::NodeId;
 use futures::{Stream, StreamExt};
 use openraft::base::BoxStream;
 use openraft::errors::{NetworkError, RPCError};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult, StreamAppendResult};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 use tonic::Streaming;
@@ -27,7 +27,7 @@ use crate::types::TypeConfig;
 /// The maximum number of requests in flight, here and in the follower's queue. Each holds up to 2 MiB of entries.
 const IN_FLIGHT: usize = 64;
 
-pub type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+pub type Answer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// A request in flight, with the data needed to interpret its response.
 struct SentRequest {
@@ -132,7 +132,7 @@ impl ResponseReader {
                 return Some(Err(RPCError::Network(NetworkError::from_string(why))));
             }
         }
-        Some(Ok(result))
+        Some(Ok(result.map_err(Into::into)))
     }
 
     /// Returns the next response. Times out only when the oldest request in flight has waited for `within`.

@@ -1,5 +1,6 @@
 //! The encoding of peer messages: a version byte, then postcard. The version is independent of the storage format's.
 
+use flotilla_model::codec::{PostcardError, append};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -13,11 +14,13 @@ pub enum DecodeError {
     #[error("a peer's message has version {0}, and this program speaks version {VERSION}")]
     OtherVersion(u8),
     #[error("bytes are damaged: {0}")]
-    Damaged(#[from] postcard::Error),
+    Damaged(#[from] PostcardError),
 }
 
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![VERSION]).expect("messages hold no type that postcard cannot encode")
+    let mut bytes = vec![VERSION];
+    append(&mut bytes, value);
+    bytes
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {

@@ -11,8 +11,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use tokio::io::AsyncReadExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -21,6 +21,7 @@ use super::append_stream;
 use super::calls::{CallError, call, call_with_metadata};
 use super::messages::{SnapshotHead, body, frame, start_of};
 use super::peers::{Client, PeerChannels, Peers};
+use super::raft_messages::AppendResponse;
 use super::wire::Frame;
 use crate::folder::StoreStart;
 use crate::snapshot::SnapshotFile;
@@ -105,7 +106,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let channels = self.channels()?;
         // openraft's timeout is the heartbeat interval in both cases. Entries wait for a disk, so they get longer.
         let (mut client, within) = match self.channel_kind {
@@ -113,16 +114,15 @@ impl RaftNetworkV2<TypeConfig> for Network {
             ChannelKind::Append => (channels.append, self.call_timeout),
         };
         let answer = call_with_metadata(&request, within, |frame| async move { client.append(frame).await }).await;
-        let answer = answer.map_err(rpc_error)?;
-        let last = match answer.get_ref() {
-            AppendEntriesResponse::Success => request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id),
-            AppendEntriesResponse::PartialSuccess(last) => *last,
-            _ => None,
-        };
-        let counts =
-            start_of(&answer).and_then(|start| self.record_ack(&start, &request.vote, last, request.leader_commit));
-        counts.map_err(|why| RPCError::Network(NetworkError::from_string(why)))?;
-        Ok(answer.into_inner())
+        let answer: tonic::Response<AppendResponse> = answer.map_err(rpc_error)?;
+
+        let network = |why: String| RPCError::Network(NetworkError::from_string(why));
+        let start = start_of(&answer).map_err(network)?;
+        let result = answer.into_inner().result_of(&request).map_err(network)?;
+        if let Ok(last) = result {
+            self.record_ack(&start, &request.vote, last, request.leader_commit).map_err(network)?;
+        }
+        Ok(result)
     }
 
     /// Sends append requests to the peer on one stream, without waiting for each response.

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::StreamAppendError;
 use openraft::storage::Snapshot as RaftSnapshot;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,6 +17,7 @@ use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::messages::{CutsRequest, ProbeRequest, SnapshotHead, body, frame, with_start};
+use super::raft_messages::{AppendResponse, decode_vote_request};
 use super::server::PeerNode;
 use super::wire::Frame;
 use super::wire::peer_server::Peer;
@@ -116,12 +119,16 @@ impl Peer for PeerService {
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<Self::StreamAppendStream>, Status> {
         let answers = self.core.raft.stream_append(decoded(request.into_inner()));
-        let frames = answers.map(|answer| answer.map(|answer| frame(&answer)).map_err(failed));
+        let frames =
+            answers.map(|answer| answer.map(|result| frame(&result.map_err(StreamAppendError::from))).map_err(failed));
         Ok(with_start(&self.start, Response::new(Box::pin(frames))))
     }
 
     async fn vote(&self, request: Request<Frame>) -> FrameResult {
-        answer(&self.core.raft.vote(decode_request(&request)?).await.map_err(failed)?)
+        let own_vote = self.core.raft.metrics().borrow_watched().vote;
+        let request = decode_vote_request(&request.get_ref().body, own_vote);
+        let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        answer(&self.core.raft.vote(request).await.map_err(failed)?)
     }
 
     async fn pre_vote(&self, request: Request<Frame>) -> FrameResult {
@@ -130,7 +137,7 @@ impl Peer for PeerService {
 
     async fn append(&self, request: Request<Frame>) -> FrameResult {
         let answered = self.core.raft.append_entries(decode_request(&request)?).await.map_err(failed)?;
-        answer(&answered).map(|response| with_start(&self.start, response))
+        answer(&AppendResponse::from(answered)).map(|response| with_start(&self.start, response))
     }
 
     async fn snapshot(&self, request: Request<Streaming<Frame>>) -> FrameResult {

@@ -3,6 +3,7 @@
 //! An earlier run in the same process would change the result. tokio assigns tasks to four shards by process-wide ids,
 //! and a killed node's runtime drops its tasks shard by shard.
 
+use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -204,7 +205,7 @@ pub fn one(seed: u64, bug: &str) -> ExitCode {
     let mut outcome = run::run(Options { seed, keep_trace: false });
     let used = clock_gettime(ClockId::ProcessCPUTime);
     outcome.processor_ms = used.tv_sec as u64 * 1_000 + used.tv_nsec as u64 / 1_000_000;
-    let written = postcard::to_io(&outcome, std::io::stdout().lock());
+    let written = std::io::stdout().write_all(&postcard::to_vec(&outcome).unwrap());
     if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -17,8 +17,8 @@ use flotilla_model::LogIndex;
 use flotilla_raft::testing::simulation::{CallError, ForwardedCommands, Outcome, Renewal, SnapshotMeta};
 use flotilla_raft::testing::{TypeConfig, Vote};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 pub use stream::Streams;
 use tokio::sync::oneshot;
@@ -39,7 +39,7 @@ pub enum Question {
 }
 
 pub enum Answer {
-    Append(AppendEntriesResponse<TypeConfig>),
+    Append(StreamAppendResult<TypeConfig>),
     Vote(VoteResponse<TypeConfig>),
     Snapshot(SnapshotResponse<TypeConfig>),
     Transfer(TransferLeaderResponse<TypeConfig>),

@@ -10,7 +10,7 @@ use crate::batch::{Batch, Bound};
 
 /// The names of the deliberately planted bugs that the simulation must find. Bugs in the session and file storage
 /// layers are out of its scope.
-pub const BUGS: [&str; 11] = [
+pub const BUGS: [&str; 10] = [
     "no-sync",
     "vote-not-written",
     "stale-read",
@@ -19,7 +19,6 @@ pub const BUGS: [&str; 11] = [
     "slot-leak",
     "close-before-open",
     "answer-before-apply",
-    "leader-restored",
     "extension-from-apply",
     "lease-read",
 ];

@@ -103,21 +103,21 @@ pub(crate) fn with_json(body: &Value, made: &[&str]) {
 fn add_fields<'a>(hash: &mut Sha256, fields: impl Iterator<Item = (&'a String, &'a Value)>) {
     let mut fields: Vec<_> = fields.collect();
     fields.sort_unstable_by_key(|(name, _)| *name);
-    hash.update([b'{']);
+    hash.update(b"{");
     for (name, value) in fields {
         add(hash, name.as_bytes());
         add_json(hash, value);
     }
-    hash.update([b'}']);
+    hash.update(b"}");
 }
 
 fn add_json(hash: &mut Sha256, value: &Value) {
     match value {
         Value::Object(fields) => add_fields(hash, fields.iter()),
         Value::Array(items) => {
-            hash.update([b'[']);
+            hash.update(b"[");
             items.iter().for_each(|item| add_json(hash, item));
-            hash.update([b']']);
+            hash.update(b"]");
         }
         plain => add(hash, plain.to_string().as_bytes()),
     }

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use russh_sftp::client::error::Error;
-use russh_sftp::protocol::{FileAttributes, OpenFlags, StatusCode};
+use russh_sftp::protocol::{FileAttributes, OpenFlags, SftpHandle, StatusCode};
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -131,7 +131,7 @@ impl Writer<'_> {
 
     /// Opens the file for writing. If it is missing and was never synced, creates it. Such a file may or may not exist,
     /// because an earlier session may have created it and a power cut may have removed it.
-    async fn open(&self, file: &File) -> Result<String, Error> {
+    async fn open(&self, file: &File) -> Result<SftpHandle, Error> {
         let open = async |flags| self.session.raw.open(file.path(), flags, FileAttributes::empty()).await;
         match open(OpenFlags::WRITE).await {
             Err(Error::Status(status)) if status.status_code == StatusCode::NoSuchFile && file.synced == 0 => {

@@ -7,7 +7,7 @@ use flotilla_jepsen::client::{Sftp, Upload, pattern};
 use flotilla_jepsen::disk::share::Client;
 use flotilla_jepsen::lab::{Lab, password_of};
 use flotilla_jepsen::rest::Rest;
-use russh_sftp::protocol::{FileAttributes, OpenFlags};
+use russh_sftp::protocol::{FileAttributes, OpenFlags, SftpHandle};
 
 use super::{MIB, Share, remembering};
 
@@ -122,7 +122,7 @@ async fn hangs_alone(lab: &Lab, share: &Share, beside: &std::path::Path) {
     }
 
     share.lines[0].freeze(HANGS);
-    let read = |(reader, handle): (Sftp, String)| async move {
+    let read = |(reader, handle): (Sftp, SftpHandle)| async move {
         let data = reader.raw.read(handle, 0, 1000).await;
         (reader, data)
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_jepsen::client::{Sftp, Upload, pattern};
 use flotilla_jepsen::disk::share::{Client, Protocol};
 use flotilla_jepsen::lab::Lab;
-use russh_sftp::protocol::{FileAttributes, OpenFlags};
+use russh_sftp::protocol::{FileAttributes, OpenFlags, SftpHandle};
 
 use super::{FOR_LONG, MIB, Share};
 
@@ -30,7 +30,7 @@ async fn login(lab: &Lab, node: usize, user: &str) -> Sftp {
     session
 }
 
-async fn write(session: &Sftp, handle: &str, offset: u64) -> bool {
+async fn write(session: &Sftp, handle: &SftpHandle, offset: u64) -> bool {
     session.raw.write(handle, offset, pattern(offset, CHUNK as usize)).await.is_ok()
 }
 

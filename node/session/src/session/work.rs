@@ -113,7 +113,7 @@ impl Session {
     /// Records that the front end has written `bytes` to the client's socket. Download rates follow these calls.
     pub fn note_sent(&self, bytes: usize) {
         let rest = |unsent: u64| (unsent > 0).then(|| unsent.saturating_sub(bytes as u64));
-        if let Ok(unsent) = self.bytes_unsent.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest) {
+        if let Ok(unsent) = self.bytes_unsent.try_update(Ordering::Relaxed, Ordering::Relaxed, rest) {
             self.services.traffic.downloaded_bytes.fetch_add(unsent.min(bytes as u64), Ordering::Relaxed);
         }
     }

@@ -122,12 +122,12 @@ impl Cluster for Between {
         }
         let less = |left: u32| left.checked_sub(1);
         let asks = matches!(command, Command::Account(AccountCommand::Grant(_)));
-        if asks && self.far_grants.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
+        if asks && self.far_grants.try_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
             let refusal = Refusal::NumberTooFar { number: 5_000, window: 4_096 };
             return Ok(SubmitOutcome { index: self.inner.state().applied_index(), reply: Err(refusal) });
         }
         let confirms = matches!(command, Command::Account(AccountCommand::Confirm(_)));
-        if confirms && self.refused_confirmations.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
+        if confirms && self.refused_confirmations.try_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
             let refusal = Refusal::Account(AccountRefusal::TooLarge);
             return Ok(SubmitOutcome { index: self.inner.state().applied_index(), reply: Err(refusal) });
         }
@@ -143,7 +143,7 @@ impl Cluster for Between {
         if let Some(hold) = hold {
             hold.acquire().await.unwrap().forget();
         }
-        if is_open && self.lose_answers.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
+        if is_open && self.lose_answers.try_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
             return Err(SubmitError::Unknown("the answer was lost".into()));
         }
         Ok(submitted)

@@ -35,7 +35,7 @@ impl Budget {
     }
 
     pub(super) fn try_take(&self, bytes: usize) -> Option<BudgetPermit> {
-        let taken = self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(bytes));
+        let taken = self.free.try_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(bytes));
         taken.is_ok().then(|| BudgetPermit { bytes, from: Some(self.clone()) })
     }
 }

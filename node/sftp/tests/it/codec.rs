@@ -57,9 +57,9 @@ proptest! {
             continues: None, whole: None,
         };
         prop_assert_eq!(parse(&bytes), Ok(Request::Open { id, path: name, flags, attributes: wanted }));
-        let bytes = encode(theirs::Read { id, handle: path.clone(), offset, len: length }.into());
+        let bytes = encode(theirs::Read { id, handle: (&path).into(), offset, len: length }.into());
         prop_assert_eq!(parse(&bytes), Ok(Request::Read { id, handle: name, offset, length }));
-        let bytes = encode(theirs::Write { id, handle: path.clone(), offset, data: data.clone() }.into());
+        let bytes = encode(theirs::Write { id, handle: (&path).into(), offset, data: data.clone() }.into());
         prop_assert_eq!(parse(&bytes), Ok(Request::Write { id, handle: name, offset, data: &data }));
         let bytes = encode(theirs::Rename { id, oldpath: path.clone(), newpath: other.clone() }.into());
         prop_assert_eq!(parse(&bytes), Ok(Request::Rename { id, from: name, to: second }));

@@ -147,7 +147,7 @@ impl StreamState {
     pub(crate) fn note_data(&self) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let less = |packets: usize| packets.checked_sub(1);
-        let _ = self.unanswered.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let _ = self.unanswered.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 
     /// Returns the number of channel data packets received, which show that the client is active.

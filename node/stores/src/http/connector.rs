@@ -30,7 +30,7 @@ impl Connector {
 
     /// Returns a connector that ignores `HTTPS_PROXY`.
     pub fn without_proxy(self) -> Self {
-        Connector { proxies: Arc::new(Matcher::builder().build()), ..self }
+        Connector { proxies: Arc::new(Matcher::builder().build_lossy()), ..self }
     }
 
     async fn connect(self, url: Uri) -> Result<TokioIo<TcpStream>, BoxError> {

@@ -80,7 +80,8 @@ impl Upload {
     }
 
     async fn writer(&self) -> VfsResult<tokio::sync::MutexGuard<'_, Writer>> {
-        Some(self.writer.lock().await).filter(|_| !self.is_over.load(Ordering::Acquire)).ok_or(UPLOAD_ENDED)
+        let writer = self.writer.lock().await;
+        if self.is_over.load(Ordering::Acquire) { Err(UPLOAD_ENDED) } else { Ok(writer) }
     }
 
     /// Changes the attributes that the uploading session sees. They are stored with the file only if nothing has been

@@ -105,7 +105,7 @@ pub(super) fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRe
 fn narrow_owning_group(acl: &mut [u8], rights: u8) {
     const GROUP_OBJ: u8 = 4;
 
-    for entry in acl.get_mut(4..).unwrap_or_default().chunks_exact_mut(8) {
+    for entry in acl.get_mut(4..).unwrap_or_default().as_chunks_mut::<8>().0 {
         if let [GROUP_OBJ, 0, own, ..] = entry {
             *own &= rights;
         }

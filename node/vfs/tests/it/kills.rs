@@ -20,7 +20,7 @@ async fn the_child_that_is_killed() {
     let Ok(folder) = std::env::var(FOLDER) else { return };
     let storage = storage_at(folder.as_ref(), LocalOptions::default()).await;
     let root = storage.open_root("home", ACCOUNT).await.unwrap();
-    for round in 0u64.. {
+    for round in 0..u64::MAX {
         let byte = (round % 251) as u8;
         let name = format!("f{}", round % 3);
         settle(publish(&*root, &name, byte).await).await.unwrap();

@@ -8,8 +8,8 @@ pub(super) fn begin(_: &DeliveryModel) -> ModelState {
 }
 
 pub(super) fn possible(model: &DeliveryModel, s: &ModelState, steps: &mut Vec<Step>) {
-    for runner in 0..=s.current {
-        if s.runners[runner].next != Call::Done {
+    for (runner, state) in s.runners[..=s.current].iter().enumerate() {
+        if state.next != Call::Done {
             steps.push(Step::Call(runner));
         }
     }

@@ -22,11 +22,12 @@ impl Event {
 
     /// Returns the bytes whose SHA-256 is the event's hash: the previous hash, the fields, and the details if any.
     pub fn hashed_bytes(&self, previous: &[u8; 32]) -> Vec<u8> {
-        postcard::to_extend(&(self.number, self.index, self.wall, &self.actor, &self.fact), previous.to_vec())
-            .and_then(
-                |bytes| if self.details.is_empty() { Ok(bytes) } else { postcard::to_extend(&self.details, bytes) },
-            )
-            .expect("events hold no type that postcard cannot encode")
+        let mut bytes = previous.to_vec();
+        crate::codec::append(&mut bytes, &(self.number, self.index, self.wall, &self.actor, &self.fact));
+        if !self.details.is_empty() {
+            crate::codec::append(&mut bytes, &self.details);
+        }
+        bytes
     }
 
     /// Decodes [`Event::hashed_bytes`] into the previous hash and the event.

@@ -21,7 +21,7 @@ fn the_origins_of_level_13_are_encoded_like_its_optional_tag() {
     let tag = UploadTag { digest: [7; 16], is_guest: true };
 
     for (origin, released) in [(UploadOrigin::Unknown, None), (UploadOrigin::Tagged(tag), Some(tag))] {
-        assert_eq!(postcard::to_allocvec(&origin).unwrap(), postcard::to_allocvec(&released).unwrap());
+        assert_eq!(postcard::to_vec(&origin).unwrap(), postcard::to_vec(&released).unwrap());
     }
 }
 

@@ -16,8 +16,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 
 use super::{Answer, Net, Question};
@@ -78,25 +78,24 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
+    ) -> RpcResult<AppendResult<TypeConfig>> {
         let within = if self.heartbeats { option.hard_ttl() } else { CALL };
         let ack = self.net.expect_ack(self.from, self.to, &request);
-        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
         let Answer::Append(answer) = self.ask(Question::Append(request), within).await? else {
             return Err(rpc(other()));
         };
 
-        if let (AppendEntriesResponse::Success, Some(ack), Some(last)) = (&answer, ack, last) {
-            ack.record(last).map_err(|why| rpc(CallError::Unanswered(why)))?;
+        if let (Ok(Some(last)), Some(ack)) = (&answer, ack) {
+            ack.record(*last).map_err(|why| rpc(CallError::Unanswered(why)))?;
         }
-        Ok(answer)
+        Ok(answer.map_err(Into::into))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + openraft::OptionalSend + Unpin + 'static,
     {
@@ -106,7 +105,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let (net, from, to) = (self.net.clone(), self.from, self.to);
         let log = self.log.clone();
         let input = input.take_while(move |request| std::future::ready(log.may_send(request)));
-        Box::pin(async move { Ok(super::stream::open(net, from, to, input, CALL).await) })
+        Box::pin(async move {
+            let answers = super::stream::open(net, from, to, input, CALL).await;
+            Ok(answers.map(|answer| Ok(answer?.map_err(Into::into))).boxed())
+        })
     }
 
     async fn vote(

@@ -42,7 +42,7 @@ impl Delivery<'_> {
                     tokio::spawn(async move {
                         let mut number = 0;
                         while let Some(Ok(result)) = answers.next().await {
-                            net.stream_reply(id, from, stream, number, result);
+                            net.stream_reply(id, from, stream, number, result.map_err(Into::into));
                             number += 1;
                         }
                         net.stream_ended(id, from, stream);
@@ -59,7 +59,9 @@ async fn answer(core: Core, question: Question, file: SnapshotFile) -> Answer {
         result.map_or_else(|error| Answer::Failed(error.to_string()), answer)
     }
     match question {
-        Question::Append(request) => of(core.raft.append_entries(request).await, Answer::Append),
+        Question::Append(request) => {
+            of(core.raft.append_entries(request).await, |result| Answer::Append(result.map_err(Into::into)))
+        }
         Question::Vote(request) => of(core.raft.vote(request).await, Answer::Vote),
         Question::PreVote(request) => of(core.raft.pre_vote(request).await, Answer::Vote),
         Question::Transfer(request) => of(core.raft.handle_transfer_leader(request).await, Answer::Transfer),

@@ -97,7 +97,7 @@ pub(in crate::apply) fn movable(state: &State, memberships: &[MemberOf]) -> Chec
 }
 
 pub(in crate::apply) fn stored_size(value: &impl serde::Serialize) -> usize {
-    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default()).unwrap_or(usize::MAX)
+    postcard::serialized_size(value).unwrap_or(usize::MAX)
 }
 
 fn size(field: &str, value: &impl serde::Serialize) -> CheckResult {
