@@ -46,6 +46,8 @@ def await_closed(bed, user):
     soon(lambda: f"/files/{user}/" not in bed.server.run("ls -l $(printf '/proc/%s/fd ' $(pidof smbd)) || true"))
 
 
+# On SMB, if a node dies after it has removed a file that is being downloaded, all changes in that home fail until the
+# download ends.
 @pytest.mark.parametrize("kind", ["nfs4", "nfs3", "smb"])
 def test_what_is_left_of_an_open_file_that_another_program_removed_is_not_served(bed, neighbour, kind):
     user = bed.add_user()

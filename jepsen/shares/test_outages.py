@@ -72,6 +72,7 @@ def test_transfers_outlast_a_restart_with_its_whole_grace_period(bed, neighbour,
         assert time.monotonic() - start > 60, "the grace period was short"
 
 
+# An NFS 4 server waits up to 90 s for a lost machine's delegation. Renames and removals of that file wait as long.
 @pytest.mark.parametrize("kind", ["nfs4"])
 def test_a_lost_machine_with_a_delegation_on_the_marker_stops_no_node(bed, neighbour):
     user = bed.add_user()

@@ -126,6 +126,7 @@ def test_configured_stores_serve_homes_where_users_own_may_not_reach(s3, swift, 
     pytest.raises(CommandFailed, run, *check).match(r"storage\[2\].tahoe.root_cap")
 
 
+# `loaddata` makes no such test, so a wrong store from a dump shows only at the user's login.
 def test_a_store_is_tried_when_it_is_set(s3, cluster):
     read_only = Proxy(s3.url)
     read_only.once("^POST", answer(403, "AccessDenied"))

@@ -273,6 +273,7 @@ fn blob(key: &str, size: u64, response: &StoreResponse) -> Object {
     object.has_tags = !matches!(response.header("x-ms-tag-count"), "" | "0");
 
     // Azure would refuse to replace such a blob only at CLOSE.
+    // A lease that another program takes during the upload still fails only the CLOSE.
     let is_leased = response.header("x-ms-lease-status") == "locked";
     object.attributes.no_write = is_leased || matches!(response.header("x-ms-blob-type"), "AppendBlob" | "PageBlob");
 

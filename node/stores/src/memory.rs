@@ -46,6 +46,8 @@ impl MemoryBudget {
     ///
     /// An upload frees memory only by filling a part and sending it. If none could exceed the budget, uploads with
     /// half-filled parts would wait for each other forever.
+    ///
+    /// An upload whose client stalls keeps the memory of its unsent parts, even beyond the budget.
     pub(crate) async fn acquire_permit(&self) -> Option<OverBudgetPermit> {
         let (alone, (turn, ended)) = (Arc::clone(&self.turn).lock_owned().await, oneshot::channel());
         self.is_full().then(|| {

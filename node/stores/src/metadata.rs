@@ -54,6 +54,8 @@ impl MetadataNames {
 }
 
 /// The headers that a rename keeps, besides other programs' metadata.
+///
+/// S3's additional checksums, such as `x-amz-checksum-sha256`, are not among them.
 const KEPT_HEADERS: [&str; 9] = [
     "content-type",
     "content-encoding",

@@ -19,6 +19,8 @@ pub const INTERNAL_DIR: &str = ".flotilla";
 pub const CHANGED: VfsError = VfsError::Invalid("the file was changed by another meanwhile");
 pub const ARCHIVED: VfsError = VfsError::Unsupported("reading an archived file before the store has restored it");
 pub const NO_COPY: VfsError = VfsError::Unsupported("copying within the store");
+/// Once one handle of an upload is closed, its other handles cannot write. On sshfs, `touch` of an open encrypted file
+/// has that effect.
 pub const UPLOAD_ENDED: VfsError = VfsError::Invalid("the upload has failed, or was closed through another handle");
 const NO_CONTENT: &str = "the store lacks its content: the grid has too few shares of it, or its copy is unfinished";
 

@@ -155,6 +155,8 @@ impl Store for Tahoe {
         Some(source.tag.clone())
     }
 
+    /// Links the upload into the hidden folder. A file above the part size was streamed, and the node no longer has its
+    /// bytes. So its CLOSE fails if the gateway fails after the last WRITE.
     async fn seal(&self, draft: &Draft, tags: &[String], guard: &GuardRef) -> VfsResult<()> {
         let stream = self.streams().remove(&draft.stamp);
         let capability = match stream {
@@ -224,6 +226,8 @@ impl Tahoe {
 
     /// Copies the uploaded content into an existing Tahoe-LAFS mutable file. The file thus keeps its capability (access
     /// URI), which other people may hold.
+    ///
+    /// The file also keeps its entry in the folder, and with it the old metadata.
     async fn overwrite(&self, mutable: &Object, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {
         const STEP: u64 = 8 << 20;
         let staged = self.head(&draft.staged(), guard).await?.ok_or(VfsError::Fenced)?;

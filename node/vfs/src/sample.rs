@@ -5,6 +5,7 @@ use crate::{DirEntry, FileKind, GuardRef, NoGuard, OpenHow, Root, VfsError, VfsR
 /// The first bytes of an encrypted file.
 pub const ENCRYPTED_MAGIC: &[u8] = b"FLOTENC1";
 pub const CIPHERTEXT: VfsError = VfsError::Undecryptable("the stored file is encrypted, and no passphrase is set");
+/// On a slow store, a look into this many folders can outlast a login's 8 s. Logins work once the look has ended.
 const MAX_FOLDERS: usize = 16;
 const MAX_ENTRIES: usize = 100;
 const MAX_FILES: usize = 4;

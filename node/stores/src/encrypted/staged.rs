@@ -78,6 +78,7 @@ impl Upload {
         Ok(self.inner.stat_target(guard).await?.is_some_and(|found| found.inode == base.inode()))
     }
 
+    /// Replaces the old file by its changed version. Other hard links of the old file keep the old content.
     async fn publish_in_folder(&self, state: &State, durability: Durability, guard: &GuardRef) -> ReplaceResult {
         let base = state.writer.base.as_ref().ok_or(CHANGED)?;
         if !state.writer.is_changed {

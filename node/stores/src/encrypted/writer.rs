@@ -14,6 +14,8 @@ use super::runs::Runs;
 use crate::memory::MemoryBudget;
 use crate::part::{Part, TOO_MANY_GAPS};
 
+/// Programs that rewrite a header meet this error through fsspec, smart_open or sshfs. Examples are Python's `zipfile`,
+/// pandas' `to_excel` and SQLite.
 const ALREADY_SEALED: VfsError = VfsError::Unsupported("going back to what an upload has encrypted");
 /// The maximum number of partly written blocks that one upload buffers (16 MiB). While the node's memory budget is
 /// full, the limit is [`MAX_OPEN_BLOCKS_LOW_MEMORY`] (1 MiB).

@@ -80,6 +80,7 @@ impl Publisher<'_> {
         self.check_source().await?;
         let replaced = match self.commit().await {
             // The folder was removed or renamed since OPEN. It comes back, as it does where keys imply their folders.
+            // A Swift container comes back without its ACL. After an unanswered request, the CLOSE fails instead.
             Err(VfsError::NotFound) if self.unanswered == 0 => {
                 let Writer { home, draft, .. } = &*self.writer;
                 home.store.prepare(&child_prefix(split(&draft.key).0), self.guard).await?;
@@ -111,6 +112,9 @@ impl Publisher<'_> {
         self.writer.home.file(&source.key, self.guard).await?.is_same_version(source).then_some(()).ok_or(CHANGED)
     }
 
+    /// Publishes the upload, and repeats a request that gets no answer. If that answer was lost and a collecting job
+    /// has taken the file already, the file arrives twice. On Azure, Swift and Tahoe-LAFS each repeat counts like the
+    /// file until the next scan, so CLOSE fails if the quota has no room for it.
     async fn commit(&mut self) -> ReplaceResult {
         let mut retries = Retries::new(self.guard);
         let mut conflicts = 0;

@@ -16,6 +16,9 @@ use crate::memory::MemoryReservation;
 use crate::store::Object;
 
 /// The size of the first block. It is small because OPEN fetches it, and many clients read only the start of a file.
+///
+/// A series of downloads reads this much of the next file in advance. `scp` reads this much of an encrypted file that
+/// it replaces.
 const FIRST_BLOCK: u64 = 256 << 10;
 /// The size of the other blocks. Azurite reads a range of up to 4 MiB twice and hashes it, at a third of the speed.
 const BLOCK: u64 = (4 << 20) + FIRST_BLOCK;

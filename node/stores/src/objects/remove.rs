@@ -75,6 +75,9 @@ impl ObjectRoot {
     }
 
     /// Removes the source of a rename whose published copy has `copied` bytes.
+    ///
+    /// A source to which another program has given new metadata counts as a new file, and stays. If the store refuses
+    /// the removal, both files stay and count towards the quota.
     pub async fn remove_source(
         &self,
         draft: &Draft,

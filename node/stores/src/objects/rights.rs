@@ -13,9 +13,16 @@ use super::home::ObjectRoot;
 use crate::store::{Conditions, split};
 
 /// How long a folder counts as writable after a check.
+///
+/// If the keys lose their right within this time, or a policy depends on the file's name, an upload fails only at
+/// CLOSE.
 const CHECK_LIFETIME: Duration = Duration::from_secs(600);
 const MAX_FOLDERS: usize = 4_096;
 /// The bounds of the room that a store must have after it has refused an upload.
+///
+/// The node refuses uploads at OPEN until the store takes a test upload of that size. The test can miss a larger file,
+/// a limit on the number of objects, and one full container among several. On Swift, an upload briefly needs two more
+/// objects.
 const MIN_TEST_BYTES: u64 = 1 << 20;
 const MAX_TEST_BYTES: u64 = 16 << 20;
 /// The size of the upload that shows whether a store takes any.

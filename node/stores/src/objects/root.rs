@@ -60,6 +60,8 @@ impl Root for ObjectRoot {
         self.folder(&key, guard).await?;
         if self.is_empty(&key, guard).await? {
             self.keep_parent(&key, guard).await;
+            // This can fail under MinIO's Object Lock. In a versioned bucket of SeaweedFS, it can succeed and leave the
+            // folder.
             self.store.remove_folder(&key, guard).await
         } else {
             Err(VfsError::NotEmpty)

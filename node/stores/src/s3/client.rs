@@ -123,6 +123,7 @@ impl Server for S3 {
         if !body.is_empty() || (head.method == Method::PUT && !head.headers.contains_key("x-amz-copy-source")) {
             // Object Lock requires this header.
             let checksum = BASE64_STANDARD.encode(md5_of(body.clone()).await?);
+            // AWS's directory buckets refuse it, so they cannot be used.
             head.headers.insert("content-md5", checksum.parse().expect("Base64 fits a header"));
         }
         if let Some(keys) = &self.keys {

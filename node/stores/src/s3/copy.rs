@@ -12,6 +12,8 @@ use crate::call::{StoreRequest, escaped};
 use crate::store::{Draft, NO_COPY, Object, Store, StoredPart};
 
 impl S3 {
+    /// Copies a range of `source` within the store. After `NO_COPY` the bytes pass through the node, which makes a
+    /// rename slow. On Google every rename does so.
     pub(super) async fn copy(
         &self,
         part: StoreRequest,
@@ -70,6 +72,8 @@ impl S3 {
 /// Compares the ETag of an object with that of a part. Returns `None` if they are not comparable.
 ///
 /// The ETag of a multipart upload is the MD5 of its parts' MD5s, and then their number.
+///
+/// Most files arrive by a multipart upload, even small ones. So other programs should not take an ETag for an MD5.
 fn is_same_content(object: &str, part: &str) -> Option<bool> {
     let object = object.trim_matches('"');
     let part = md5_in(part.trim_matches('"'))?;

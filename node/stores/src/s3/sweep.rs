@@ -18,6 +18,8 @@ impl S3 {
     ///
     /// Any other upload either belongs to another program, or has a stored [`Draft`] record through which it is cleaned
     /// up.
+    ///
+    /// On MinIO this misses left-over uploads, so those without a record stay.
     pub(super) async fn sweep_uploads(&self, home: &str, guard: &GuardRef) -> VfsResult<()> {
         let listed =
             StoreRequest::new(Method::GET, "").query("uploads", "").query("prefix", home).send(self, guard).await?;

@@ -102,6 +102,8 @@ impl Swift {
     }
 
     /// Finds the segments on Ceph, which shows no manifest. Any folder above the file may be its uploader's root.
+    ///
+    /// This finds nothing if another program has stored the file or set its metadata. The segments then stay behind.
     async fn keys_by_stamp(&self, file: &Object, guard: &GuardRef) -> VfsResult<Vec<String>> {
         for (end, _) in file.key.match_indices('/') {
             let keys = self.keys_below(&below(&file.key[..end], &file.stamp), guard).await?;

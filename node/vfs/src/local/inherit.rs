@@ -30,6 +30,8 @@ impl Shared {
     /// Returns the mode for a new entry of `folder`, without the setuid, setgid and sticky bits.
     ///
     /// A default ACL takes the place of the default umask, as in `acl(5)`. A configured umask always applies.
+    ///
+    /// On NFS 4.0 and 4.1, the process's umask still narrows a default ACL. The systemd unit sets that umask to 0027.
     pub(super) fn new_mode(&self, folder: &OwnedFd, wanted: u32, guard: &GuardRef) -> VfsResult<NewMode> {
         let is_under_acl = has_default_acl(self.fs_kind, folder, guard)?;
         let umask = self.umask.unwrap_or(if is_under_acl { 0 } else { UMASK });
@@ -39,6 +41,8 @@ impl Shared {
 
 /// Returns whether a folder may give new files another group than this process's. A file server may do so without the
 /// setgid bit, and an SMB mount shows neither groups nor ACLs.
+///
+/// A file that a hook adds to an upload is made elsewhere, so it inherits nothing from the folder.
 pub(super) fn may_give_group(fs_kind: FsKind, folder: &Statx) -> bool {
     let is_foreign = folder.stx_gid != rustix::process::getegid().as_raw();
     has_setgid(folder) || fs_kind == FsKind::Smb || (fs_kind.is_remote() && is_foreign)

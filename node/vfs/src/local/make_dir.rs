@@ -13,6 +13,7 @@ impl OpenRoot {
         let resolved = self.resolve(path, access(durability), guard)?;
         let new_mode = self.shared.new_mode(&resolved.folder, mode, guard)?;
         let mode = Mode::from_raw_mode(new_mode.bits);
+        // If a file server's reply is lost, this call can report a failure although it has made the folder.
         guarded(guard, || rustix::fs::mkdirat(&resolved.folder, &resolved.name[..], mode))?;
         if self.shared.umask.is_some() && !new_mode.is_under_acl {
             super::set_stat::widen_folder(&resolved.open_path(guard)?, mode, guard)?;

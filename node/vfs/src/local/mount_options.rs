@@ -39,6 +39,9 @@ const NUMBERS: NeededOption = NeededOption {
 };
 
 /// Returns the needed options that the mount at `path` lacks now. The lookup of `path` blocks if its share hangs.
+///
+/// This cannot see whether all nodes mount the same export with the same NFS version, or whether the server has
+/// `subtree_check` off. The manual asks for both, because nodes could otherwise get different handles for one file.
 pub fn missing_mount_options(path: &Path) -> std::io::Result<Vec<NeededOption>> {
     let mount = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::MNT_ID)?.stx_mnt_id;
     let lines = mount_table()?;

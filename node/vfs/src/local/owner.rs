@@ -60,6 +60,8 @@ impl Ownership {
     }
 
     /// Sets the owner of a new file or folder. A lack of permission is only logged.
+    ///
+    /// A user's configured gid thus takes precedence over the group that the folder gives.
     pub fn chown(&self, made: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let Some((uid, gid)) = self.ids() else { return Ok(()) };
         match attempt(guard, || rustix::fs::chownat(made, c"", uid, gid, AtFlags::EMPTY_PATH))? {

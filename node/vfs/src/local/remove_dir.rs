@@ -25,6 +25,8 @@ impl OpenRoot {
     }
 
     /// Empties a folder that has only temporary names. A crash leaves them behind, and no client can remove them.
+    ///
+    /// On NFS, the folder cannot be removed while this node still sends a replaced file of it to a client.
     fn clear_temporary_names(&self, folder: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
         let folder = folder.open(OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty(), guard)?;
         let require_temporary =

@@ -58,6 +58,7 @@ impl Rename<'_> {
             return self.directly(RenameFlags::NOREPLACE);
         }
 
+        // If a file server's reply is lost, this rename can report a failure although it has moved the folder.
         // The source is a folder, so at worst it replaces an empty folder that is made between the two steps.
         shared.require_free(self.guard, self.to.place())?;
         self.directly(RenameFlags::empty())

@@ -8,6 +8,8 @@ const NEW_UPLOAD: &str = ".flotilla-new-";
 
 /// The prefixes under which a share keeps a removed file that is still open: NFS, the SMB clients of Linux and macOS,
 /// and libfuse. A hexadecimal number follows.
+///
+/// A lost machine can leave such a file behind. It then counts towards the quota until somebody removes it.
 const OF_SHARES: [&str; 4] = [".nfs", ".__smb", ".smbdelete", ".fuse_hidden"];
 
 const MIN_DIGITS: usize = 4;

@@ -61,6 +61,8 @@ struct Entries {
 }
 
 impl Journal {
+    /// Returns the journal's path at the top of the new home. That home therefore cannot be the top of a Swift account,
+    /// which holds only containers.
     pub fn path_of(row: &Move) -> VPath {
         VPath::root().join(format!(".flotilla-move-{}", row.number).as_bytes())
     }
