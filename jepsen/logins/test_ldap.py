@@ -88,6 +88,8 @@ def test_the_recipe_gives_passwords_keys_and_groups_without_overlays(node, ldap,
 
 
 def test_the_ppolicy_filter_keeps_out_only_whom_an_admin_has_locked(tmp_path_factory):
+    # The filter needs the overlay, and finds nobody without it. It must not exclude `pwdAccountLockedTime=*`.
+    # Only a bind ends a lockout after wrong passwords, so that lockout would then last for good.
     recipe = re.sub("filter = .*\n", PPOLICY, OPENLDAP)
     with (
         serving(ExampleLdap(tmp_path_factory.mktemp("ppolicy")), True) as ldap,

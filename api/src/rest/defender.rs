@@ -16,6 +16,7 @@ use crate::error::ApiError;
 use crate::service::activity::logins::SFTP_DOOR;
 use crate::service::{Caller, Service};
 
+// SFTPGo also lists hosts that are not banned yet, with a `score`. This route lists only bans, and has no score.
 /// A temporarily banned client.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct DefenderHost {

@@ -46,7 +46,9 @@ impl Timeouts {
     pub(super) const SHORT: Timeouts = Timeouts { first_bytes: Duration::from_secs(2), head: Duration::from_secs(5) };
 }
 
+/// The maximum number of headers in one request.
 const HEADER_COUNT: usize = 100;
+/// The maximum size of one request's headers.
 const HEADER_BYTES: usize = 32 * 1024;
 /// The maximum number of concurrent HTTP/2 streams per connection.
 const MAX_STREAMS: u32 = 100;

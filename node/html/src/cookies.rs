@@ -16,6 +16,7 @@ const THEME: &str = "-theme";
 const NOTICE: &str = "-notice";
 const ATTEMPT: &str = "-attempt";
 const SIGNED_ON: &str = "-signed-on";
+/// The time that a person has to log in at the identity provider.
 const ATTEMPT_SECONDS: u64 = 600;
 const SIGNED_ON_SECONDS: u64 = 7 * 24 * 3_600;
 const THEME_SECONDS: u64 = 365 * 24 * 3_600;

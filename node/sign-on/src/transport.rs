@@ -8,7 +8,9 @@ use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse};
 
 use crate::settings::is_secure_url;
 
+/// The time that the identity provider has for one answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum size of one answer of the identity provider.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// An HTTP client. It must follow no redirect, because a request may hold the client's secret.

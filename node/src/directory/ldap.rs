@@ -219,6 +219,8 @@ impl LdapServer {
         wanted.extend(self.id_attributes().into_iter().map(String::from).chain(key_attribute.clone()));
         wanted.extend(filter::name_attributes(&self.section.filter).chain(expiry::ATTRIBUTES).map(String::from));
         ldap.with_search_options(SearchOptions::new().sizelimit(2));
+        // The node reads the whole answer before it checks the size. So only the timeout limits the memory that a
+        // search can take.
         let (mut entries, _) = ldap.search(base_dn, Scope::Subtree, filter, wanted).await?.success()?;
         ensure!(entries.len() < 2, "the filter finds several entries");
         let Some(entry) = entries.pop().map(SearchEntry::construct) else { return Ok(None) };

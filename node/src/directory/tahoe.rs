@@ -31,11 +31,13 @@ impl Source for AccountServer {
     }
 
     fn takes(&self, question: &Question<'_>) -> bool {
+        // The server knows only passwords, so it is not asked about a key that an admin has added.
         is_password(question)
     }
 
     async fn ask(&self, question: &Question<'_>, _stored: Option<Value>) -> Result<Reply> {
         let name = question.user.map_or(question.username, |user| user.username.as_str());
+        // The server expects a form with the fields `action`, `email` and `passwd`.
         let (content_type, form) =
             multipart([("action", "authenticate"), ("email", name), ("passwd", password(question))]);
         let Some(body) = self.url.post(None, &content_type, form).await? else { return Ok(REFUSED) };

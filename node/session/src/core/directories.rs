@@ -31,6 +31,7 @@ impl Core {
         username: &str,
     ) -> Option<Finding> {
         let state = planned.cloned().unwrap_or_else(|| self.services.cluster.state());
+        // No client takes part in `directory check`, so a `pre-login` hook sees a login by key from 127.0.0.1.
         let question = Question {
             username,
             credential: &Credential::System,

@@ -19,6 +19,7 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecheckPolicy {
     /// The interval of rechecks for tickets and links. It is `None` if the directory answers only to a credential.
+    /// Each new session of a ticket or a link is rechecked, and again at this interval while it is in use.
     pub passes: Option<Duration>,
     /// The interval of rechecks for open sessions.
     pub sessions: Option<Duration>,

@@ -119,6 +119,8 @@ async fn decide_with_ftp_code(login: &Login<'_>) -> Decision {
     let (password, code) = steps::split_code(both);
     let split = Login { credential: &password, code: Some(&code), ..*login };
     let ends_in_code = code.expose().iter().all(u8::is_ascii_digit);
+    // Only a directory with entries can resolve another name without a credential. So a hook's user with codes must
+    // type the name of its record, and not a name that the hook maps to it.
     let renamed = if ends_in_code { login.renamed_user().await } else { None };
     let needs_code = || login.record().or_else(|| renamed.clone()).is_some_and(|user| login.needs_code(&user));
     let needed = needs_code();

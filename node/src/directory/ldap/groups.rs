@@ -48,6 +48,7 @@ impl<'a> Memberships<'a> {
     }
 
     /// Asks each unmatched group about the entry `dn`, which has these `names`.
+    /// A group names its members in `member`, `uniqueMember` or `memberUid`.
     pub async fn ask_groups(&mut self, ldap: &Ldap, dn: &str, names: &[String]) -> Result<()> {
         let by_name = String::from_iter(names.iter().map(|name| format!("(memberUid={})", ldap_escape(name))));
         let filter = format!("(|(member={0})(uniqueMember={0}){by_name})", ldap_escape(dn));

@@ -97,6 +97,7 @@ fn delete(scope: &mut Scope<'_>, range: Cidr, expected: WriteCondition) -> Reply
 }
 
 /// Bans a source, unless it has a ban that lasts longer.
+/// An automatic ban writes no event to the history.
 fn share(scope: &mut Scope<'_>, node: NodeId, source: &BannedSource) {
     let range = Cidr::of_client(source.address);
     let until = LogTime(scope.time.0.saturating_add(source.length_ms));

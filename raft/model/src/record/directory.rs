@@ -62,6 +62,8 @@ pub struct MergedAnswer {
 }
 
 impl MergedAnswer {
+    /// A field counts as edited while it differs from the directory's last value, even if a hook repeats the
+    /// admin's value. An admin hands the field back by setting it to the directory's value.
     pub(crate) fn new(mut spec: UserSpec, mut given: UserSpec, answer: UserSpec) -> Self {
         let mut edited = Vec::new();
         // The pattern is exhaustive, so that no new field can be forgotten.

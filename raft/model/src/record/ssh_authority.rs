@@ -39,6 +39,7 @@ impl fmt::Display for Revocation {
 }
 
 impl SshAuthority {
+    /// Returns whether a certificate is revoked. No revocation affects a key in a user's own `public_keys`.
     pub fn revokes(&self, serial: u64, key: KeyFingerprint) -> bool {
         [Revocation::Serial(serial), Revocation::Key(key)].iter().any(|one| self.revoked.contains(one))
     }

@@ -175,6 +175,7 @@ impl Files {
         let failed = |report| Ok(vec![(!is_delivered).then_some(OutcomeReport { outcome: Outcome::Failed, ..report })]);
 
         // These reports name no file, because the user's name may now be somebody else's.
+        // A directory's refusal is retried like its outage, until the job's time for retries is over.
         recheck_user(run, automation, event).await.map_err(Delay::failure)?;
         if let Err(reason) = run.check_user(automation, event) {
             return failed(OutcomeReport { reason, ..OutcomeReport::default() });
