@@ -28,6 +28,8 @@ const DELIVERY_PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duratio
 /// The longest time for which a client delays a TCP acknowledgement.
 const LATE_ACK_TIME: Duration = Duration::from_millis(200);
 /// How long the data of a refused upload is still read. Clients look at the reply only once they have sent all.
+/// A client that sends for longer, such as curl or ftplib in a slow upload, may report a broken connection and miss the
+/// reply 552. The history has the true reason.
 const DISCARD_TIME: Duration = Duration::from_secs(1);
 
 /// Where the next data connection comes from.

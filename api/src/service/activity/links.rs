@@ -17,6 +17,8 @@ use crate::service::request::rows::PageRequest;
 use crate::service::{AppliedChange, Caller, Service};
 
 impl Service {
+    /// Lists a user's links from the log alone, so it does not notice a changed file or a full quota. The owner's page
+    /// in the portal does.
     pub async fn links(&self, caller: &Caller, username: &str) -> Result<(Arc<State>, Vec<v1::Link>), ApiError> {
         caller.authorize(Verb::ListLinks)?;
         let (state, user) = self.find(caller, username, false).await?;

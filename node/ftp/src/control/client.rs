@@ -70,6 +70,7 @@ impl<'a, 'c> Client<'a, 'c> {
         // The box keeps the state of a transfer out of idle connections.
         let (Ok(reply) | Err(reply)) = Box::pin(self.dispatch(command, rename_from)).await;
         tracing::debug!(sender = "ftp", command = command.verb, reply = reply.code, "FTP command");
+        // NOOP does not keep an idle session open.
         if command.verb != "NOOP" {
             self.control.active = Instant::now();
         }

@@ -92,6 +92,7 @@ impl Listing<'_> {
             } else if entry.stat.kind == FileKind::Symlink {
                 self.follow(&mut entry).await;
             }
+            // A listing leaves out names with CR or LF, because they would forge further lines.
             if !entry.name.iter().any(|byte| matches!(byte, b'\r' | b'\n')) {
                 self.format.write(&mut lines, &entry.name, &entry.stat);
                 lines.extend(b"\r\n");

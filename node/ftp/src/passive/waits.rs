@@ -110,6 +110,7 @@ impl Waits {
     /// the block. So a client that repeats PASV starves neither itself nor others at its address.
     ///
     /// Waits with other addresses get half of the block, because each may keep every client off its port.
+    /// One address can have as many waits as the block has ports. A running transfer holds no port.
     fn choose_port(&self, table: &Table, client: Client, others: &[Cidr], now: Instant) -> Option<u16> {
         let (session, count) = (task::try_id(), self.ports.len());
         let taken = table.clients.get(&client).into_iter().flatten();

@@ -115,6 +115,8 @@ impl Visit<'_> {
     ///
     /// A client without a cookie cannot be recognised. So its broken download leaves the use to the next request for
     /// that file from its address.
+    /// Such a download takes two places among the link's remembered transfers. The node must see the break, and a
+    /// balancer's buffer can hide one in the last few MiB. The retry then spends another use.
     pub(super) async fn begin_download(&self, turn: &Turn, download: &Download, version: &str) -> Outcome<()> {
         self.check_download(&download.path, version)?;
         let link = self.guest.link.id();

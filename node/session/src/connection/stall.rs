@@ -21,6 +21,9 @@ impl Connection {
     }
 
     /// Waits until the client sends something or has stalled. That takes at most 7 s.
+    ///
+    /// An FTP client gets no keepalive, and curl answers none while it pauses. So a pause of theirs counts as a stall,
+    /// and their user cannot download the file that they replace meanwhile.
     pub async fn has_stalled(&self) -> bool {
         let received_at = self.received_at.load(Ordering::Acquire);
         while self.received_at.load(Ordering::Acquire) == received_at {

@@ -14,6 +14,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use super::{Command, Streams, path_error};
 
 const MAX_LINE: u64 = 8 << 10;
+/// The maximum depth of folders in a recursive copy.
 const MAX_DEPTH: usize = 64;
 
 /// A running SCP command. An `io::Error` ends the command, while a [`FileError`] affects only one file.

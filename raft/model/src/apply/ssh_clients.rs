@@ -7,6 +7,7 @@ use crate::level::SSH_CLIENTS;
 use crate::{CommandOutput, Handshake, KeyFingerprint, MAX_HOST_KEYS, Refusal, Reply, Session, SessionId};
 use crate::{SshClient, SshClients};
 
+/// The number of a user's latest clients that `flotilla login clients` lists. A client is one program at one address.
 const MAX_CLIENTS: usize = 8;
 
 pub(super) fn bounds(handshake: &Handshake) -> Result<(), Refusal> {

@@ -27,6 +27,7 @@ pub(crate) struct DroppedFiles {
 }
 
 impl DroppedFile {
+    /// The number of files and folders that a drop link remembers. An older one arrives again if a guest repeats it.
     pub const MAX_PER_LINK: usize = 4_000;
 }
 

@@ -128,6 +128,8 @@ impl Link {
     /// Two of the reasons for which a link has ended.
     pub const SPENT: &str = "its uses are spent";
     pub const REVOKED: &str = "it was revoked";
+    /// The number of transfers that a link remembers, unless it limits downloads at feature level 15 or later.
+    /// Repeating a forgotten transfer counts as another use.
     pub(crate) const MAX_TRANSFERS: usize = 64;
     /// The number of files whose uses one entry can spend.
     pub const MAX_ARCHIVED: usize = 500;

@@ -106,6 +106,7 @@ impl UploadQuota {
             mount.session.services.captures.wait_until_measured(mount.account_id).await;
             self.charge.raise_if_free(bytes, files, &work.guard).await
         };
+        // Room that other nodes have reserved does not count as free here, so a user below its quota may borrow too.
         let may_borrow = loan.is_none() && mount.session.log_supports_uploads();
         if may_borrow && place.replaced(mount, work).await.is_some() && !is_free().await {
             *loan = self.borrow(mount, work, place).await?;

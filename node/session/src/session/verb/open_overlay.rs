@@ -32,6 +32,10 @@ pub(super) async fn begin(
 
     let upload = match stage_over(mount, &change, edit).await {
         Ok(upload) => upload,
+        // The quota has no room for a copy, and the old file's room cannot be borrowed. That happens above a lowered
+        // quota, if the file has a second hard link, beside another replacement of it, or if a crashed node used the
+        // home. `scp` then writes in place, so an interruption leaves a mix of both versions.
+        // A denied or missing file stays an edit too.
         Err(FileError::QuotaExceeded(_) | FileError::Denied | FileError::NotFound) if !must_cover => return Ok(opened),
         Err(FileError::NotFound) => return Err(FileError::UploadTaken),
         Err(failure) => return Err(failure),
