@@ -62,7 +62,7 @@ def installed_path(named: re.Match[str]) -> str:
 def main(program: Path, folder: Path) -> None:
     links = LINK.finditer(SUMMARY.read_text(encoding="utf-8"))
     pages = {SUMMARY} | {(SUMMARY.parent / link[2]).resolve() for link in links}
-    pictures = set(SUMMARY.parent.glob("*.png"))
+    pictures = {*SUMMARY.parent.glob("*.png"), *SUMMARY.parent.glob("*.svg")}
 
     (folder / "examples").mkdir(parents=True)
     for source, name in EXAMPLES.items():
