@@ -80,6 +80,7 @@ def test_a_revocation_is_the_reason(cluster, user, endless, command):
 
 @pytest.mark.parametrize(("control", "data"), [(True, True), (True, False), (False, False)])
 def test_sessions_events_the_log_and_the_hook_say_whether_tls_was_used(cluster, user, hook, monkeypatch, control, data):
+    # An operator finds the users who send passwords in the clear by `tls: false` in the `session_opened` events.
     heard = []
     monkeypatch.setattr(hook, "usual", lambda request: heard.append(json.loads(request.body)) or (200, {}, b""))
     listener = cluster.listeners[STRICT]["optional"]

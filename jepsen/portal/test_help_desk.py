@@ -106,6 +106,7 @@ def test_a_browsers_refused_upload_is_reported_once_and_a_scripts_question_is_no
 
 
 def test_a_file_whose_folder_is_refused_is_reported(desk, user_with):
+    # Only the file's own folder is covered. The upload leaves no event if a missing folder above it cannot be made.
     user = user_with(permissions={"/": ["list", "upload"]})
     (user.home / "in").mkdir()
     browser = user.browser()

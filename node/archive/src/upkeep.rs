@@ -23,6 +23,7 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(60);
 const CHECK_REST: u32 = 500;
 const MAX_CHECK_REST: Duration = Duration::from_secs(600);
 /// The least time between two removals of old events from inside a segment. Each rebuilds the segment.
+/// A removal also waits until events have been expired for a day, so removal by age can lag by two days.
 const TRIM_INTERVAL: Duration = Duration::from_secs(12 * 3_600);
 
 /// How much history a node keeps. The events in the state's window are always kept.
@@ -95,6 +96,8 @@ impl Upkeep {
     }
 
     /// Checks a segment against a hash from the replicated state, or else from the next segment once that is checked.
+    ///
+    /// Until the check reaches a segment, a damaged index can hide an event from searches, and a total can be wrong.
     async fn check_segment(&self, segment: u64) -> Result<()> {
         let (state, runs) = (self.cluster.state(), self.archive.store.runs());
         let last = runs.iter().map(|run| run.last).rfind(|last| numbers_of(segment).contains(last)).unwrap_or(segment);

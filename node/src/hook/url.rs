@@ -15,6 +15,7 @@ use percent_encoding::percent_decode_str;
 use super::{DeliveryFailure, HookPayload};
 use crate::config::ActionsSection;
 
+/// The longest pause that a `Retry-After` header can ask for. The pause holds up all of the node's calls to that URL.
 const MAX_ASKED_PAUSE: Duration = Duration::from_hours(1);
 
 pub struct Endpoint {

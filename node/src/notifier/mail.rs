@@ -203,6 +203,7 @@ fn refused(error: &Error) -> HookError {
     }
 }
 
+/// Returns the TLS settings. rustls refuses a server whose own certificate is marked as a CA, even if `ca_file` has it.
 fn trust(section: &MailSection, host: &str) -> Result<TlsParameters> {
     let mut tls = TlsParameters::builder(host.to_owned());
     if let Some(file) = &section.ca_file {

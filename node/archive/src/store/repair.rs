@@ -50,6 +50,8 @@ impl Store {
     }
 
     /// Replaces a damaged segment with one that has its intact events.
+    ///
+    /// A damaged header leaves no event readable. A cluster of one node has no peer to fetch them from, and loses them.
     pub(super) fn salvage(&self, segment: u64, damage: &ArchiveError) -> Result<()> {
         self.report(segment, damage);
         self.check_room()?;
@@ -69,6 +71,7 @@ impl Store {
     }
 
     /// Builds a new file for a segment, and renames it into place. A damaged file is kept beside it as evidence.
+    /// That file holds its events, even expired ones, until the whole segment is removed.
     pub(super) fn replace(
         &self,
         segment: u64,

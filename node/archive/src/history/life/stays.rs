@@ -2,6 +2,9 @@
 //!
 //! A delivery is logged some time after its file has appeared, and a quick client has taken the file by then. So a
 //! delivery claims the oldest file that nobody is known to have brought, if the job is older than that file's events.
+//!
+//! Other programs leave no events. If one adds or removes files of the same name, a download can be attributed to the
+//! previous file.
 
 use flotilla_model::{Event, FileStatus, FileVerb};
 

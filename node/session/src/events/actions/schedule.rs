@@ -13,6 +13,7 @@ const MAX_RUNNING: usize = 16;
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// The number of different actions that must fail in a row for the receiver to count as down.
 const OUTAGE_FAILURES: usize = 5;
+/// The longest pause between two single calls while the receiver counts as down.
 const MAX_PROBE_PAUSE: Duration = Duration::from_secs(30);
 /// The time for which a node retries an action that was already old when the node got it.
 const MIN_RETRY_TIME: Duration = Duration::from_secs(600);

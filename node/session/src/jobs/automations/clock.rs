@@ -21,9 +21,13 @@ use crate::events::file_trail::filter_for;
 use crate::rules::wall_time;
 
 const TICK: Duration = Duration::from_secs(2);
+/// The time between two checks of quotas and expiry. An upload counts once its node has reported it, which is at the
+/// latest when its session ends.
 const WALK_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of ticks after which a late file counts. Its user may take it back at once.
 const SETTLING_TICKS: usize = 2;
+/// The most due times that are judged after an outage, or after a restore has stopped the automation. Older ones get
+/// one report for all.
 const MAX_OVERDUE: usize = 31;
 /// The most users that fire or recover in one walk.
 const MAX_CHANGES: usize = 1_000;

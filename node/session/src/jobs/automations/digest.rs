@@ -6,6 +6,7 @@ use flotilla_model::{Automation, Trigger, is_hidden};
 
 use crate::events::notices::Notice;
 
+/// The most events that one mail lists. The mail only counts the rest.
 const MAX_LINES: usize = 100;
 
 /// Returns the subject and the body. Failures come first in both. A mail `for_user` names nothing outside the user's

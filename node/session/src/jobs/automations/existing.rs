@@ -1,4 +1,7 @@
 //! Finds a user's files that match an automation and have no job, for `automation run` and after a node's death.
+//!
+//! The search compares no contents, so a new automation also delivers the files that its target has already. The
+//! history proves only copies and calls, so `automation run` repeats the mails of an automation that only mails.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;

@@ -1,4 +1,7 @@
 //! Finds who is near a quota or an expiry now.
+//!
+//! Files that another program has removed count until the next scan. So an emptied inbox can be reported as nearly
+//! full.
 
 use flotilla_model::{AccountId, AutomationSpec, FolderSpec, Limits, Outcome, OutcomeReport, State, Trigger};
 

@@ -19,6 +19,8 @@ use crate::rules::wall_time;
 const SEARCH_TIME: Duration = Duration::from_secs(10);
 
 impl Core {
+    /// Records a refusal in the history of the link's owner. No refusal is recorded if the guest's address is banned,
+    /// if the owner was removed, or if the owner may not list the link's folder.
     pub fn record_link_refusal(
         self: &Arc<Self>,
         connection: &Arc<Connection>,

@@ -351,6 +351,7 @@ impl Transfer {
             mount.session.report(event, details).await
         };
         self.log(mount, &logged, failure.or(reported.as_ref().err()).map(ToString::to_string));
+        // This hook has run after the file appeared. A refused edit stays, because the old bytes cannot be restored.
         if matches!(reported, Err(FileError::RefusedByHook)) && !self.is_edit() {
             // Errors are ignored, because the hook may have moved the file away.
             let _ = mount.remove_refused_upload(path, file.inode()).await;

@@ -40,6 +40,8 @@ impl Mount {
     /// Calls the hook that may refuse an operation, such as `pre-upload`. Returns the file's size if the hook was
     /// called for an existing file.
     ///
+    /// For an OPEN, the flags decide which `pre-` hook is called. The later event depends on what the client has done.
+    ///
     /// Skips the hook if the user has none of the permissions in `any`, because the operation is refused anyway.
     /// An empty list stands for an operation that needs none.
     pub(crate) async fn call_pre_hook(

@@ -1,4 +1,7 @@
 //! Queues the jobs for file events (protocol rules 23.1, 23.4 and 23.7).
+//!
+//! On an object store, each rename gives a file a new inode. So a file that is renamed to a temporary name and back is
+//! delivered by a new job, and its first job reports `gone`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! Adds up the parts of a download, and finds the one that completes it (protocol rule 23.12).
+//!
+//! A download fires nothing if a part is never recorded. That happens if its node dies, and sometimes with the `pget`
+//! of lftp over SFTP, which does not always close its last part. On an object store a rename gives the file a new
+//! inode, so its earlier parts are forgotten.
 
 use super::file_event;
 use crate::apply::Scope;

@@ -1,5 +1,8 @@
 //! Finds the places on the storages between which a job has copied or moved a file. With them, the history follows the
 //! file to the users who see the target.
+//!
+//! Only the job's outcome names a `folder:` target if the user or the automation has a role, or if the job has failed
+//! after its copy. Other events and notices then do not say where the file went.
 
 use crate::event::Detail;
 use crate::level::DELIVERY_PLACES;

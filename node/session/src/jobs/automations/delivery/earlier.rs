@@ -2,6 +2,9 @@
 //!
 //! A consumer may have taken that file from the target, and another may have the same bytes. So the hidden name decides.
 //! Only a cluster below level 15, whose log names no file, has to compare bytes.
+//!
+//! Below that level, a retry repeats a copy that the consumer has already taken. So can the retry of a job that was
+//! interrupted across the upgrade.
 
 use flotilla_archive::text;
 use flotilla_model::{HiddenFile, Outcome, Publication};

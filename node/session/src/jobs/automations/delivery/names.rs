@@ -1,4 +1,7 @@
 //! Numbers a file whose name is taken at the target. Its companions, such as a marker, get the same number.
+//!
+//! Only the runner remembers the numbers, so a marker gets none after the runner has left or changed. A target with
+//! `%date%` is another folder after midnight, which also separates a marker from its data.
 
 use std::collections::HashMap;
 

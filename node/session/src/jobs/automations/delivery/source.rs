@@ -57,6 +57,7 @@ impl Source {
 
         let (mount, path) = job.session.resolve_source(file_of(event)).await?;
         let arrived_in = event.locate(file_of(event)).0;
+        // A job follows a move of the home, but its file is then no longer protected from a replacement.
         let is_elsewhere = mount.location() != arrived_in;
         let has_moved = is_elsewhere && is_moved(&job.run.state(), &event.username, arrived_in, mount.location());
         version.is_new &= !is_elsewhere;
