@@ -374,6 +374,8 @@ def test_groups_and_keys_from_the_directory_keep_a_user_out_until_an_admin_decid
 
 
 def test_no_undo_or_takeover_brings_back_a_key_of_the_directory(tmp_path, ldap, name):
+    # An owning source replaces the user that the directory has created. After the undo, that user is back, but it is
+    # disabled, and lacks the directory's groups and keys.
     for node in TableNode(tmp_path).serve(OPENLDAP, ldap):
         undone, taken, dropped, created = users = [f"{name}-{case}" for case in ["undone", "taken", "dropped", "new"]]
         rows = [{"username": user, "home_dir": node.home(user)} for user in users]

@@ -84,6 +84,8 @@ fn name_column(intake: &Intake<'_>) -> Result<usize> {
 
 /// Reads the unused columns that one row cannot explain, so that a lookup asks what a plan would ask. For example, a
 /// flag counts as a status only if it differs between rows.
+///
+/// Each lookup may thus read the whole table. The operator avoids that by naming those columns in `--harmless`.
 async fn judge_unused_columns(
     database: &mut Database,
     query: &str,

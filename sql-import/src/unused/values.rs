@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{is_flag, name_has, words};
 use crate::value::date;
 
+/// The most different values of one column that a plan shows. It shows none of a column that has more.
 const MAX_VALUES: usize = 10;
 const MAX_CHARACTERS: usize = 40;
 /// The parts of a column's name that suggest a secret.

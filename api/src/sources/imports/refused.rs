@@ -87,6 +87,9 @@ impl Importer<'_> {
     }
 
     /// Notes a refused folder in `round`, unless the source still has it at the same place.
+    ///
+    /// A mounted folder cannot change its path, so the source's users lose their mounts in this round. Once nobody
+    /// mounts the folder, the next round changes its path and mounts it again.
     pub(crate) async fn refused_folder(&self, round: &mut PlannedRound, given: &ImportRecord) -> Result<(), ApiError> {
         let name = name::record_name(&given.refused_name)?;
         let stored = round.trial.record::<FolderSpec>(&name).and_then(|row| row.spec.location());

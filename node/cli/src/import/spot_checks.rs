@@ -14,6 +14,7 @@ use super::options::PlanOptions;
 use crate::failure::CliError;
 use crate::secret;
 
+/// The number of homes that a plan tries on a node. A larger source is only sampled.
 const MAX_HOMES: usize = 200;
 const MAX_NAMED: usize = 5;
 

@@ -81,6 +81,8 @@ impl Swift {
 
     /// Fills in the details that a Swift listing lacks with HEAD requests: the sizes of dynamic large objects, which
     /// are listed as empty, and the storage policies of containers.
+    ///
+    /// `hide_part_dir` hides a `.part` folder only if its file is among `objects`, which are one page of a listing.
     pub(super) async fn with_manifests(&self, objects: Vec<Object>, guard: &GuardRef) -> VfsResult<Vec<Object>> {
         let look = |listed: Object| async move {
             let may_be_hidden = !listed.key.contains('/') && !self.settings.storage_policy.is_empty();

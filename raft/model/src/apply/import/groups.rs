@@ -85,6 +85,8 @@ impl State {
     /// Returns what the source last said about a group.
     ///
     /// If that is not known, the source may have given all that the group has, except the rights that SFTPGo lacks.
+    /// This also holds for a group that an admin has made under the same name. Each right that the source's group lacks
+    /// then counts as revoked.
     pub(super) fn imported_group(&self, source: &Name, name: &Name) -> Option<GroupSpec> {
         let mut stored = self.group_spec(name)?.clone();
         let standing = self.record_state(source, &RecordKey::Group(name.clone()));

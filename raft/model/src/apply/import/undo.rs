@@ -1,6 +1,9 @@
 //! Undoes an import run in batches.
 //!
 //! Created users are deleted and changed users are restored. Users that were edited manually since are left alone.
+//!
+//! The undo of a run with `--overwrite` or `--drop-edits` brings the dropped edits back. The next round then repeats
+//! that run's revocations, except for a user whom an admin had taken over, because that user is the admin's again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

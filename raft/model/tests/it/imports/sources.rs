@@ -304,6 +304,7 @@ fn a_takeover_only_narrows_a_user_whom_an_admin_may_have_added_at_an_earlier_lev
     assert_eq!(stored(&world), UserSpec { groups: groups("a"), ..added });
 }
 
+/// The edits stay. If the row has a password, the round stores it anew, and that ends the user's sessions.
 #[test]
 fn an_edited_user_of_a_lookup_follows_its_row() {
     let mut world = cluster(SEPARATE_SOURCES);
