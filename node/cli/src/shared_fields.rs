@@ -137,6 +137,7 @@ impl FilterFields {
     }
 }
 
+/// Parses the values of `--permission`. If a path is given twice, its last entry counts.
 fn permissions(given: &[String]) -> Result<Option<BTreeMap<String, v1::Permissions>>, CliError> {
     let parse = |text: &String| {
         let (path, names) = text.split_once('=').ok_or_else(|| {

@@ -1,5 +1,9 @@
 //! Warns of the files that a change makes reachable (protocol rule 21.6). Previews and real changes of users, groups
 //! and automations all ask here.
+//!
+//! The check compares paths, so it misses the symlinks that other programs make. It does not look into a store that is
+//! configured on a single user or folder. An import's plan and `loaddata` warn of leftover files only if the cluster
+//! knows an earlier user of the folder.
 
 mod exposure;
 mod plans;

@@ -108,6 +108,8 @@ impl Service {
     }
 
     /// Keeps a tenant from taking the name of a person whom an LDAP server admits, and who has not logged in yet.
+    /// A tenant can still take such a name while the server is down, or a name that only a login hook knows. That
+    /// person then cannot log in through the directory.
     pub(super) async fn check_name_is_free_in_directories(
         &self,
         caller: &Caller,

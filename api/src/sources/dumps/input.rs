@@ -14,6 +14,7 @@ use crate::json::shape::JsonRecord;
 use crate::json::user::UserBody;
 
 /// The maximum size of a dump that can be loaded, the same as in SFTPGo.
+/// A dump of only empty records takes about 80 times its size in memory, which can end the node.
 pub const MAX_DUMP_BYTES: usize = 20 << 20;
 
 /// A dump from SFTPGo or Flotilla.

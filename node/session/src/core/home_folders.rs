@@ -31,6 +31,8 @@ impl Core {
     /// user's own MKDIR would give them. What exists stays as it is.
     ///
     /// Read-only mounts are skipped. Without `in_mounts`, all mounts are.
+    ///
+    /// No session makes these folders, so the history has no event for them, and no hook is called.
     pub async fn make_folders(&self, user: &Arc<User>, in_mounts: bool, deadline: Instant) -> FolderReport {
         let mut report = FolderReport::default();
         let outcome = timeout_at(deadline, self.make_each(user, in_mounts, &mut report)).await;

@@ -103,6 +103,9 @@ fn leaves_free(entry: &FilePatterns, rest: &[u8]) -> bool {
 }
 
 /// Returns whether an entry allows a name. A denied file stays denied while it is renamed aside.
+///
+/// Matching takes at most one step for each pair of a pattern's byte and the name's byte. So hundreds of long patterns
+/// can slow down the work on long names.
 fn allows(entry: &FilePatterns, name: &[u8]) -> bool {
     if split_side_name(name).is_some_and(|(_, former)| !allows(entry, former)) {
         return false;

@@ -36,6 +36,9 @@ impl Share {
 
 impl Session {
     /// Charges bytes before they are stored or sent.
+    ///
+    /// Only users with a transfer quota are counted. The bytes of a transfer that fails later stay charged. A copy that
+    /// a client requests on the server is charged in both directions.
     pub(crate) async fn charge_transfer(&self, direction: Direction, bytes: usize) -> Result<(), FileError> {
         if !self.has_transfer_quota || bytes == 0 {
             return Ok(());

@@ -16,6 +16,8 @@ use super::system::{attempt, identity, stat_of, statx_mask};
 /// How long a share's cached lookup of a root is trusted. A fresh one costs a round trip for each component.
 pub(super) const REVALIDATE_AFTER: Duration = Duration::from_secs(1);
 /// The time that a job gets between renaming a root's directory away and making the new one.
+/// After that time the node makes the directory itself. So a job should use `mkdir -p`, or `install -d` if the
+/// directory needs another owner or mode.
 const ROTATION_TIME: Duration = Duration::from_secs(1);
 
 /// The latest directory that was found at a root's path.

@@ -21,6 +21,7 @@ pub struct RenameTarget {
 
 impl LocalRoot {
     /// Returns whether `rename(2)` can move files between the two roots.
+    /// It cannot between two bind mounts of one file system. systemd makes one for each path in `ReadWritePaths=`.
     pub fn shares_mount_with(&self, other: &LocalRoot) -> bool {
         self.shared.mount == other.shared.mount
     }

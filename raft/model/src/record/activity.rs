@@ -1,4 +1,5 @@
 //! The times at which a user and its keys were last used.
+//! They do not change the user's revision, and are not in dumps.
 
 use std::collections::BTreeMap;
 use std::fmt;

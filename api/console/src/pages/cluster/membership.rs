@@ -48,6 +48,7 @@ fn join_steps(token: &str) -> Markup {
     }
 }
 
+/// A hand-over has no request id, and neither has a drain. So a double click may put either in the history twice.
 pub async fn hand_over(cx: Arc<Context>) -> Outcome {
     let leader = cx.service.transfer_leadership(&cx.caller, Some(posted_node(&cx)?)).await?;
     Ok(Notice::good(format!("{} is the leader.", cx.service.node_name(leader))).at(page_url()))
@@ -77,6 +78,7 @@ pub async fn drain(cx: Arc<Context>) -> Outcome {
 pub async fn remove(cx: Arc<Context>) -> Outcome {
     let (id, status) = (posted_node(&cx)?, Status::read(&cx).await?);
     // A repeated form finds the node gone. The service then answers by the request id.
+    // The removal is not repeated, but the cluster key is replaced again.
     let node = find(&status, id);
     if !cx.is_confirmed(node.as_ref().ok().map(|node| node.name.as_str())) {
         let node = node?;

@@ -1,4 +1,6 @@
 //! Decides what a reader gets at a range of events that no reachable node has.
+//! A period that a restore or a recovery has lost is no such range. It stops no reader, and each page that passes it
+//! lists it in `missing`.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;

@@ -102,6 +102,7 @@ impl Service {
     }
 
     /// Returns a user's fields just before `time`, as JSON text.
+    /// These are the user's own values, without the settings of its groups.
     pub async fn past_user(
         &self,
         caller: &Caller,

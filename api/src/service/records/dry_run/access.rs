@@ -99,6 +99,8 @@ impl Service {
 
     /// Checks a login and one operation. It changes no files, and ignores symlinks and missing folders. It asks an
     /// LDAP server about the name, but no hook.
+    ///
+    /// It does not know the client's SSH algorithms or FTP quirks. A ban decides only if the caller gives an address.
     pub async fn check_access(
         &self,
         caller: &Caller,

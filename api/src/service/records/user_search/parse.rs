@@ -60,6 +60,7 @@ pub fn with_term(line: &str, added: &str) -> String {
     words.join(" ")
 }
 
+/// Removes the quotes around a literal text. A quote inside the text is written twice.
 fn unquote(text: &str) -> String {
     let inner = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     inner.map_or_else(|| text.to_owned(), |inner| inner.replace("\"\"", "\""))
@@ -168,6 +169,7 @@ fn last_login(operator: &str, value: &str, now: u64) -> Option<RangeInclusive<u6
 }
 
 /// Returns the times before, on or after a day or a moment.
+/// Dates are in UTC, and `login:2027-01-31` means that whole day.
 fn dates(operator: &str, value: &str) -> Option<RangeInclusive<u64>> {
     let first = date::parse_beginning(value).ok().filter(|first| *first > 0)?;
     let last = date::parse(value).ok()?;

@@ -37,6 +37,9 @@ fn former_path(path: &VPath, stat: &FileStat) -> Option<VPath> {
     (found == mark(stat)).then(|| path.parent().join(name))
 }
 
+/// Removes an expired file, unless it has a writer or a `pre-delete` hook refuses.
+///
+/// On a store or with encryption, an open append does not count as a writer. It fails at its CLOSE.
 pub(super) async fn file(session: &Session, tree: &Tree<'_>, path: &VPath) -> Result<(), FileError> {
     let mount = mount_of(session, tree, path).await?;
     let mut seen = stat_if_expired(&mount, tree, path).await?.ok_or(FileError::NotFound)?;

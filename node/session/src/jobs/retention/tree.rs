@@ -81,6 +81,7 @@ impl<'a> Tree<'a> {
     }
 
     /// Returns whether the last change is known and too long ago. It ignores `mtime`, which clients set.
+    /// The storage sets `ctime`, so a file's age is wrong if the storage's clock is.
     pub fn is_old(&self, stat: &FileStat) -> bool {
         (1..self.cutoff).contains(&stat.ctime.0)
     }

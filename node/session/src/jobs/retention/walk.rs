@@ -18,6 +18,7 @@ use crate::{DirEntry, FileError, FileKind, FileStat, Session, VPath};
 const ENTRIES_PER_BATCH: usize = 256;
 const MAX_CONCURRENT_FILES: usize = 8;
 /// The number of removed files after which the log gets the counts.
+/// If the node dies, the result of its run lacks the files since the last report, which are about 70 at most.
 const FILES_PER_REPORT: u64 = 64;
 /// The deepest folder below a rule. Each level holds a directory open.
 const MAX_DEPTH: usize = 48;
@@ -40,6 +41,7 @@ pub(super) struct Walk<'a> {
     /// The findings. In a run, the counts are those that the log does not have yet.
     pub found: RetentionFindings,
     /// Whether the current rule's folders seem to form a cycle, as Tahoe-LAFS allows.
+    /// Tahoe-LAFS also lets a subfolder have a second entry elsewhere. A run enters such a subfolder like any other.
     has_cycle: bool,
 }
 

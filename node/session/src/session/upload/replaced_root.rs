@@ -11,6 +11,7 @@ use crate::session::mount::Mount;
 
 impl Mount {
     /// Leads an upload that is about to be published into the mount's new directory, if that was replaced since OPEN.
+    /// CLOSE fails if the new directory lacks the upload's subfolder.
     pub(crate) async fn follow_root(&self, work: &Work, upload: &Upload) -> Result<(), FileError> {
         let staged = upload.staged();
         let needs_name = !upload.is_stored() && !upload.is_unlinked() && !upload.is_over_stored_file();

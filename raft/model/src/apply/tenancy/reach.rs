@@ -1,5 +1,9 @@
 //! Decides whose files a user may reach (protocol rule 21.1). [`may_reach`] is the rule, and the rest finds the places
 //! to which it applies.
+//!
+//! Places are compared by their paths. That misses the symlinks that other programs make, and two spellings of a folder
+//! on a storage that ignores case. A new home such as `archive/kiosk` is also not compared with a virtual folder
+//! `archive/%username%`, so the operator must create such homes before mounting the folder.
 
 use std::fmt;
 use std::iter::once;
