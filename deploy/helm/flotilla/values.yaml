@@ -1,10 +1,18 @@
+# The chart warns of an unknown value. It refuses one that looks like misspelled source ranges or networkPolicy.enabled.
+#
+# The pods follow a renewed certificate and a new join secret by themselves. After a change of any other Secret, run
+# `kubectl rollout restart statefulset/RELEASE-flotilla`.
+
 # Voters: 1, 3, 5 or 7. A fourth node serves but does not vote.
 # A lower number removes no member, and each dead voter counts toward the quorum. Follow docs/kubernetes.md.
+# With FTP, a change restarts all pods. If you have lowered the number, logins stop during each of these restarts.
 replicas: 3
 
 join:
   # A secret with at least 32 random bytes under the key "secret". With it the pods join by themselves.
-  # Without it, each pod but the first waits for a join token.
+  # Without it, each pod but the first waits for a join token. A pod that finds its used token restarts until it has
+  # the new one, which can take two minutes.
+  # To set this in a running cluster, finish any upgrade first. Then let all pods restart before you add one.
   existingSecret: ""
 
 image:
@@ -15,6 +23,14 @@ image:
 imagePullSecrets: []
 
 # Without create and name, the pods use the namespace's default service account, with its role and pull secrets.
+#
+# On EKS, the pods can reach a bucket through a role. Neither of these two ways has been tried on EKS. For both, set
+# `create: true`, and remove secret_file and access_key from the storage in extraConfig.
+# - IAM roles for service accounts (IRSA): set `credentials = "web-identity"` in the storage's s3 table, and add the
+#   annotation `eks.amazonaws.com/role-arn: arn:aws:iam::111122223333:role/sftp`. The role must trust
+#   system:serviceaccount:NAMESPACE:RELEASE-flotilla.
+# - EKS Pod Identity: set `credentials = "ecs"`, and associate the role with the service account in EKS.
+# EKS configures a pod when it is created, so restart the pods after you change the annotation or add the association.
 serviceAccount:
   create: false
   # The service account to create (empty: RELEASE-flotilla), or an existing one.
@@ -24,6 +40,8 @@ serviceAccount:
 
 # The pods' user, group and fsGroup. "platform" leaves them to a platform that assigns them, such as OpenShift.
 # Existing files keep their owner, so choose it at the installation.
+# Kubernetes opens all files of a volume to this group if the volume's root has another group, or lacks the group's
+# rights. The users' files then have wider modes.
 uid: 10022
 
 sftp:
@@ -38,7 +56,7 @@ sftp:
     loadBalancerIP: ""
     # Local keeps the client's address where the load balancer sends no PROXY header.
     externalTrafficPolicy: Local
-  # "required" if the load balancer sends PROXY headers; then name its addresses.
+  # "required" if the load balancer sends PROXY headers; then list its addresses in trustedProxies.
   proxyProtocol: "off"
   trustedProxies: []
 
@@ -93,6 +111,7 @@ portal:
   # The name on every page. Default: File exchange.
   title: ""
   # A ConfigMap whose key `logo` holds a PNG, JPEG, WebP or SVG image. The pods read it when they start.
+  # This makes one: `kubectl create configmap logo --from-file logo=acme.svg`.
   logoConfigMap: ""
   # Such as "#0a66b2". Keep the quotes, because YAML takes # for the start of a comment.
   accentColor: ""
@@ -100,6 +119,7 @@ portal:
   contact: ""
 
 # Listens on IPv6 too, and gives the Services both kinds of addresses where the cluster has them.
+# This has not been tried on a network with IPv6.
 ipv6: false
 
 # Closes the ports for consensus and for FTP's relay to all but the cluster's own pods.
@@ -120,8 +140,11 @@ files:
   # An existing claim to use instead of making one.
   existingClaim: ""
 
+# Inside Kubernetes, the address is https://RELEASE-flotilla-admin.NAMESPACE.svc:8080. That Service has only ready pods,
+# and RELEASE-flotilla-admin-all has all pods.
 admin:
-  # A TLS secret (tls.crt, tls.key) for the admin listener; empty: a certificate of the cluster's own CA.
+  # A TLS secret (tls.crt, tls.key) for the admin listener; empty: a certificate of the cluster's own CA, which has the
+  # names of both Services.
   tlsSecret: ""
   # Serves the web console at /web/admin.
   console: true
@@ -131,9 +154,11 @@ admin:
 
 # Keys of the node's configuration, as TOML. They override the chart's own, and each [[storage]] adds a storage.
 # Keys before the first header belong to the storage "files".
+# Leave the listen addresses and node.data as they are, because the Services, probes and volumes depend on them.
 extraConfig: ""
 
 # Names of existing secrets. Each key becomes the private file /etc/flotilla-secrets/NAME/KEY.
+# Helm replaces this list as a whole, so name the earlier secrets again when you add one.
 secrets: []
 # Further entries for the container's env and volumeMounts, and for the pod's volumes.
 extraEnv: []
@@ -149,6 +174,7 @@ resources:
   limits: {memory: 2Gi}
 
 # A stopping pod serves this much longer, so that the load balancer can notice. Cover two of its health checks.
+# If you raise this, raise terminationGracePeriodSeconds by as much.
 preStopSeconds: 5
 # The sum of preStopSeconds, sftp.drain_seconds (30) for transfers to finish, and half a minute.
 terminationGracePeriodSeconds: 65
