@@ -3,11 +3,13 @@
 #
 #   FLOTILLA_JOIN_TOKEN_FILE=FILE    joins with this token; waits up to FLOTILLA_JOIN_WAIT seconds (300) for it
 #   FLOTILLA_FIRST=1                 creates the cluster, unless there is a token or one of the next two shows a cluster
-#   FLOTILLA_SHARED=FOLDER           the volume that all nodes mount
+#   FLOTILLA_SHARED=FOLDER           the volume that all nodes mount; the image sets /srv/flotilla
 #   FLOTILLA_OTHER_NODES=HOST:PORT…  the other nodes' health addresses, separated by spaces
 #
 # With join.contacts, the first node also needs every storage to have no marker. With join.secret_file too, a node joins
 # by that secret. Both may come from the file or from the environment.
+# The variables are FLOTILLA_JOIN__SECRET_FILE, FLOTILLA_JOIN__NAMES_FILE and FLOTILLA_JOIN__CONTACTS. The contacts are
+# a list such as ["node1:8082", "node2:8082"]. The node tries to join for FLOTILLA_JOIN_WAIT seconds.
 #
 # `serve` is the default; anything else is run as `flotilla …`. FLOTILLA_PROGRAM is for tests outside a container.
 set -eu

@@ -103,6 +103,9 @@ class Orders(Automation):
 
 @pytest.mark.parametrize("tool", ["cp", pytest.param("tar", marks=pytest.mark.long)])
 def test_uploads_and_jobs_survive_a_copy_of_the_storage(cluster, tool):
+    # A replacement that was interrupted before the copy blocks a resume, an append and FTP's SIZE until it expires.
+    # That holds for any file with the old one's name, size and time. The upload takes room until it expires, or until
+    # the room is needed.
     cut, sealed = FtpUser(cluster, cluster.files), FtpUser(cluster, cluster.vault)
     for user in [cut, sealed]:
         user.client().write("prices", MONDAY)
@@ -162,6 +165,8 @@ def test_uploads_and_jobs_survive_a_copy_of_the_storage(cluster, tool):
 
 
 def test_a_copy_of_one_home_blocks_a_cut_replacement(cluster):
+    # Nodes do not notice the copy of one home or of a bucket. Waiting jobs are given up then, and `automation run` may
+    # deliver files again. `flotilla move` avoids both.
     user = FtpUser(cluster, cluster.files)
     user.client().write("prices", MONDAY)
     begin_replacement(user, "prices")

@@ -97,6 +97,8 @@ def console_of(cluster):
 
 
 def test_a_read_only_storage_shows_and_serves_downloads_although_a_fence_is_due(small):
+    # One file cannot be downloaded from a read-only storage: that whose replacement by the same user is already known
+    # as interrupted. The portal still serves the old file then.
     users = [User(small, store, quota_size=MIB) for store in [small.files, small.vault]]
     for user in users:
         user.client().write("kept", b"old")

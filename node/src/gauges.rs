@@ -104,6 +104,7 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     gauge!("flotilla_automation_addresses_refused").set(total(&|row| state.refused_addresses(row).len() as u64));
     gauge!("flotilla_automations_stopped").set(total(&|row| row.spec.is_stopped_by_restore.into()));
     gauge!("flotilla_removals_stopped").set(f64::from(u8::from(state.removals_are_stopped())));
+    // This is the time at which a node sent a backup. It does not prove that the receiver has stored the file.
     gauge!("flotilla_last_backup_timestamp_seconds").set(state.last_backup().map_or(0, |wall| wall.0 / 1_000) as f64);
     gauge!("flotilla_automation_deadlines_missed").set(total(&|row| state.missed_deadlines(row)));
     gauge!("flotilla_automation_users_removed").set(total(&|row| state.removed_users(&row.spec).count() as u64));

@@ -1,5 +1,7 @@
 //! Finds the storages that take uploads from a peer, but none from this node. The balancer must then avoid this node.
 //!
+//! This node then fails `/readyz` within about 15 s.
+//!
 //! If no node can write, all stay ready, so that downloads and removals go on.
 
 use std::sync::{PoisonError, Weak};

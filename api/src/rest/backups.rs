@@ -53,6 +53,7 @@ impl FromJsonBody for BackupInput {
     }
 }
 
+// The node encrypts this backup, so it sees the operator's key. `flotilla backup save` encrypts on the client instead.
 pub(super) async fn save_sealed(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,

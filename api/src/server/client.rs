@@ -23,11 +23,15 @@ pub(super) struct Client {
     pub scheme: Scheme,
     pub certificate: Option<CertificateName>,
     /// The trusted proxies, if this is one of them and names a client in each request.
+    /// The clients of such a proxy share its connection limit, and cannot use client certificates.
     pub http_proxies: Option<Arc<TrustedProxies>>,
 }
 
 impl Client {
     /// Adds the extensions to `request`. Fails if an HTTP proxy names no client.
+    ///
+    /// So other programs cannot connect directly from a trusted proxy's address. A proxy on the node's own machine
+    /// needs a source address of its own, such as 127.0.0.2.
     pub(super) fn annotate<B>(mut self, request: &mut Request<B>) -> Result<(), ApiError> {
         if let Some(proxies) = &self.http_proxies
             && !HEALTH_CHECKS.contains(&request.uri().path())

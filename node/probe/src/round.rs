@@ -1,4 +1,6 @@
 //! Changes one file through one address, and checks each change through all addresses.
+//!
+//! A round can pass although a mount caches names. `flotilla cluster status` names the missing mount options.
 
 use crate::files::Client;
 use crate::report::{Failure, Report};
@@ -12,6 +14,7 @@ const STALE: &str = "this node sees stale names or data. Check the share's mount
 
 pub async fn run(writer: &Client, readers: &[Client], report: &mut Report) {
     // Both names are temporary, so the file never arrives for an automation or a deadline.
+    // Hooks do see the file, and so do automations on downloads or removals. A killed probe can leave it behind.
     let id: u64 = rand::random();
     let names = [format!("flotilla-probe-{id:016x}.tmp"), format!("flotilla-probe-{id:016x}-renamed.tmp")];
 

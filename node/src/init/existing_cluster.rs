@@ -19,6 +19,10 @@ pub(super) const IF_ALL_ARE_LOST: &str = "If all nodes have lost their data, res
     storage instead. See \"All volumes are lost\" in docs/kubernetes.md";
 
 /// Succeeds only if it is known that no cluster uses this configuration. Doubt is a failure.
+///
+/// An address that cannot be reached is a doubt, so the contacts must be machines that exist. A name that cannot be
+/// looked up counts as a stopped node, so IP addresses are safer. A share must be mounted, because an empty mount point
+/// has no marker.
 pub(super) async fn rule_out(config: &Config) -> Result<()> {
     for contact in config.join.iter().flat_map(|join| &join.contacts) {
         rule_out_node(contact).await?;

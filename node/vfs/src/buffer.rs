@@ -10,6 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 /// The capacity above which buffers are pooled.
 const LARGE: usize = 128 << 10;
+/// The most bytes of buffers that a node retains for reuse while transfers run.
 const SPARE_BYTES: usize = 32 << 20;
 
 static POOL: Mutex<Pool> = Mutex::new(Pool::new());

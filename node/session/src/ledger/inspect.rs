@@ -13,7 +13,7 @@ use super::driver::Driver;
 use super::{EnterError, Inner};
 
 /// The timeout for counting a root folder's existing files. It is short because a login, which has only a few seconds,
-/// waits for the count.
+/// waits for the count. After it, uploads under a quota wait for a scan.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A guard that stops a count at a deadline, on any thread.

@@ -1,4 +1,7 @@
 //! Watches whether each configured storage takes uploads. The result is only reported, and decides nothing.
+//!
+//! Some faults show only after an upload has failed, such as that of an object store, a quota on the file server, or a
+//! disk error. Users' own stores are not watched.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

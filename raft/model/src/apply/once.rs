@@ -10,6 +10,9 @@ use crate::{
 /// How far a request id's timestamp may be ahead of the entry's wall clock.
 const MAX_AHEAD_MS: u64 = 5 * 60 * 1_000;
 /// How far `Meta::request_floor` may be ahead of the entry's wall clock before it counts as wrong.
+///
+/// After a clock was set back, the floor can rise to a future date once more requests have such a date than the window
+/// holds (10,000). New requests then get `request_expired` for up to this long.
 const MAX_FLOOR_AHEAD_MS: u64 = 60 * 60 * 1_000;
 /// How far a node's command number may be ahead of `Node::floor`, the number up to which the node has all replies.
 pub(crate) const NUMBER_WINDOW: u64 = 4_096;

@@ -1,6 +1,10 @@
 //! The jumps of the leaders' wall clocks, and the one rule for stored wall times (protocol section 25).
 //!
 //! Log time cannot jump. So a jump shows as a change of the offset between an entry's wall time and its log time.
+//!
+//! Events keep their dates when a clock is set back, so a search by time misses those that now lie in the future. Such
+//! an event meets no deadline, and can make a deadline's outcome `unknown`. So can a file that arrived while a clock
+//! was behind. A clock that is behind should be corrected in one step, or a deadline's notice may be sent twice.
 
 use serde::{Deserialize, Serialize};
 

@@ -49,6 +49,9 @@ impl Handshake {
 }
 
 /// One program at one address, as it was at its last login.
+///
+/// Two machines with the same program and address count as one client. So one of them may warn of a changed host key,
+/// although the record says that the client has stored the key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SshClient {
     pub address: String,

@@ -75,6 +75,7 @@ impl State {
         let (shares, lost): (Vec<TransferShare>, _) =
             row.shares.iter().partition(|share| self.epoch_alive(share.node, share.epoch));
         // A month that is over a day away was stored under a wrong clock. It would put off every reset until then.
+        // A monthly quota therefore starts from 0 when a clock that had reached another month is set back.
         let is_misdated =
             self.feature_level() >= CORRECTS_DATES && row.month > month_of(WallTime(wall.0.saturating_add(DAY_MS)));
         let month = if is_misdated { month } else { month.max(row.month) };

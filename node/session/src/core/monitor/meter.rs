@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 /// The least time over which a rate is averaged, because clients send in bursts.
+/// A node takes a reading at least every 10 s, so `cluster activity` averages over the last 3 to 13 s.
 const WINDOW_MS: u64 = 3_000;
 /// The least time between two retained readings. Several nodes may each ask once a second.
 const MIN_GAP_MS: u64 = 900;

@@ -21,6 +21,9 @@ use crate::{GuardRef, VfsError, VfsResult};
 const FOLDER_TRIES: usize = 16;
 
 /// Recovers all files that an ended epoch has set aside in `folder`. Several nodes may do so at once.
+///
+/// A restored cluster leaves the old cluster's epochs alone until `cluster allow-removals`. A file that the old cluster
+/// was renaming when it died has no name until then.
 pub(in crate::local) fn recover_all(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
     each_name(shared, &folder, guard, |name| match name.split(|byte| *byte == b'.').next() {
         // This is the share's own name for a file that was unlinked while it was open.

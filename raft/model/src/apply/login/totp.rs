@@ -48,6 +48,7 @@ pub(super) fn use_code(scope: &mut Scope<'_>, owner: &TotpOwner, revision: LogIn
     if row.revision != revision {
         return Err(Refusal::RevisionMismatch { expected: revision, actual: row.revision });
     }
+    // A step stays used when a clock that was ahead is set back. Only the removal of the enrolment frees earlier steps.
     if step <= row.last_step {
         return Err(validate::invalid("code", "it was used before"));
     }
