@@ -65,44 +65,63 @@ pub const DEFAULT_CONFIG_PATH: &str = "/etc/flotilla/flotilla.toml";
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
+    /// This node's name and data folder.
     pub node: NodeSection,
+    /// The connections between the nodes.
     #[serde(default)]
     pub peers: PeersSection,
+    /// Lets [nodes join by themselves](cluster.md#nodes-that-join-by-themselves). Give all nodes the same section.
     pub join: Option<JoinSection>,
+    /// The SFTP server. Its timeouts, penalties, limits and upload rules also apply to FTP and the portal.
     #[serde(default)]
     pub sftp: SftpSection,
+    /// The [FTP server](ftp.md). It trusts the proxies of `sftp.trusted_proxies`.
     pub ftp: Option<FtpSection>,
+    /// The [portal](portal.md) for partners.
     pub portal: Option<PortalSection>,
+    /// The [hook](actions.md) for file operations.
     #[serde(default)]
     pub actions: ActionsSection,
-    /// Enables `flotilla subsystem` for users authenticated by this machine's sshd.
+    /// Serves the users of this machine's sshd, as [Behind sshd](subsystem.md) describes. It is off without this
+    /// section.
     pub subsystem: Option<SubsystemSection>,
+    /// The listener for [administration](administer.md).
     #[serde(default)]
     pub admin: AdminSection,
+    /// The listener for a load balancer's health checks.
     #[serde(default)]
     pub health: HealthSection,
+    /// The replicated log.
     #[serde(default)]
     pub raft: RaftSection,
+    /// The node's [log](logs.md).
     #[serde(default)]
     pub log: LogSection,
+    /// Settings for all [object stores](object-storage.md).
     #[serde(default)]
     pub stores: StoresSection,
+    /// The periodic [quota scans](operate.md#quota-scans).
     #[serde(default)]
     pub quota: quota::QuotaSection,
+    /// The clock and the schedule of [users' rules](rules.md).
     #[serde(default)]
     pub rules: rules::RulesSection,
+    /// The [history](history.md) that this node keeps.
     #[serde(default)]
     pub history: history::HistorySection,
-    /// The storages, at least one. A user without `home_dir` gets a home in the first.
+    /// The storages, at least one. A user without `home_dir` gets a home in the first. All nodes must reach the same
+    /// files. A storage is a folder, or an [object store](object-storage.md) if it has `s3`, `azure`, `swift` or
+    /// `tahoe`.
     #[serde(default)]
     pub storage: Vec<StorageSection>,
-    /// The hooks and servers that check logins, in the order in which they are asked about an unknown name.
+    /// The [hooks and servers that check logins](directories.md), in the order in which they are asked about an unknown
+    /// name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub directory: Vec<directory::DirectorySection>,
-    /// The programs and URLs that automations may call.
+    /// The programs and URLs that [automations](automations.md) may call.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub receiver: Vec<ReceiverSection>,
-    /// The server through which automations send mail.
+    /// The server through which [automations](automations.md) send mail.
     pub mail: Option<MailSection>,
 }
 
@@ -124,10 +143,11 @@ pub struct NodeSection {
     /// If set, the data folder must belong to this node id. The cluster assigns ids and never reuses them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
+    /// The node's name, which is unique in the cluster. Default: the host's name.
     #[serde(default)]
     pub name: String,
-    /// The folder for the identity, the Raft log and snapshots, created by `init` or `join`. It must be on a local file
-    /// system, and only one process may use it.
+    /// The folder for the node's identity, Raft log, snapshots and history. `init` or `join` creates it. It must be on
+    /// a local file system, and only one process may use it.
     pub data: PathBuf,
 }
 
@@ -137,8 +157,10 @@ pub struct PeersSection {
     /// If set, the data folder must belong to this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
+    /// The address for the other nodes, which connect with mutual TLS.
     pub listen: SocketAddr,
-    /// `host:port` at which the other nodes reach this one; `listen` if absent.
+    /// The `host:port` at which the other nodes reach this one. Default: `listen`. A node that listens on 0.0.0.0 needs
+    /// it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advertise: Option<String>,
     /// The lifetime of this node's certificate. It is renewed when a third remains.
@@ -182,12 +204,15 @@ pub struct AdminSection {
     pub console_hours: u64,
     /// The address at which browsers open the console, such as `https://admin.example.com`. Sign-on needs it.
     pub public_url: String,
+    /// [Single sign-on](sign-on.md) for the console.
     pub sign_on: Option<flotilla_sign_on::Settings>,
-    /// Addresses or CIDR ranges of proxies. They must name each client in `proxy_header`.
+    /// The addresses or CIDR ranges of [proxies](operate.md#admins-behind-a-proxy). They must name each client in
+    /// `proxy_header`.
     pub trusted_proxies: Vec<String>,
     /// `proxy-protocol` for proxies that pass TCP through, or `x-forwarded-for` for HTTP proxies.
     pub proxy_header: AddressHeader,
-    /// TLS for the listener. An empty section uses this node's certificate from the cluster's CA.
+    /// [TLS for the listener](configuration.md#tls-for-administration). An empty section uses this node's certificate
+    /// from the cluster's CA.
     pub tls: Option<AdminTlsSection>,
 }
 
@@ -225,7 +250,8 @@ pub struct HealthSection {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RaftSection {
-    /// The storage engine of the log: `sled` or `redb`. It cannot be changed for an existing data folder.
+    /// The [storage engine of the log](configuration.md#sled-or-redb). It cannot be changed for an existing data
+    /// folder.
     pub store: StoreChoice,
     /// The number of new log entries after which a snapshot is written and the log is purged.
     pub snapshot_entries: u64,
@@ -259,6 +285,7 @@ pub enum LogCompat {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SubsystemSection {
+    /// The Unix socket through which `flotilla subsystem` reaches the node.
     pub socket: PathBuf,
     /// System users with a lower uid are refused.
     pub min_uid: u32,

@@ -185,6 +185,17 @@ impl Reloader {
     }
 }
 
+/// Returns whether a reload applies a change of `key`. A listener's certificate can change only if the listener has TLS
+/// before and after the reload. `has_admin_tls` and `with_tls` say which listeners do.
+pub fn is_reloadable(key: &str, has_admin_tls: bool, with_tls: &[Section]) -> bool {
+    let is_tls_file = |section: &Section| key.strip_prefix(section.key()).is_some_and(|rest| TLS_FILES.contains(&rest));
+
+    RELOADABLE.contains(&key)
+        || key.starts_with("mail.")
+        || (has_admin_tls && key.starts_with(TLS_PREFIX))
+        || with_tls.iter().any(is_tls_file)
+}
+
 fn compare(old: &Config, new: &Config, tls: bool) -> Result<Changes> {
     let (before, after) = (flat(old)?, flat(new)?);
     let tls = tls && new.admin.tls.is_some();
@@ -192,12 +203,7 @@ fn compare(old: &Config, new: &Config, tls: bool) -> Result<Changes> {
     let mut changes = Changes::default();
     let keys: std::collections::BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     for key in keys.into_iter().filter(|key| before.get(*key) != after.get(*key)) {
-        let reloadable = RELOADABLE.contains(&key.as_str())
-            || key.starts_with("mail.")
-            || (tls && key.starts_with(TLS_PREFIX))
-            || with_tls
-                .iter()
-                .any(|section| key.strip_prefix(section.key()).is_some_and(|rest| TLS_FILES.contains(&rest)));
+        let reloadable = is_reloadable(key, tls, &with_tls);
         if reloadable { &mut changes.applied } else { &mut changes.needs_restart }.push(key.clone());
     }
     Ok(changes)

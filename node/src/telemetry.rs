@@ -1,5 +1,6 @@
 //! Sets up logging and metrics. Each log line is a JSON object with fields such as `time`, `level` and `sender`.
 
+mod descriptions;
 mod line;
 mod recorder;
 

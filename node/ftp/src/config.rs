@@ -48,12 +48,15 @@ pub struct RelayConfig {
 #[serde(deny_unknown_fields, expecting = "a table such as { address = \"0.0.0.0:2121\" }")]
 #[schemars(rename = "FtpListen")]
 pub struct Listen {
+    /// The IP address and the port.
     pub address: SocketAddr,
+    /// With `required`, each connection must come from a trusted proxy, and begin with a PROXY header of version 1 or
+    /// 2.
     #[serde(default)]
     pub proxy_protocol: ProxyProtocol,
     #[serde(default)]
     pub tls: TlsMode,
-    /// The address in the reply to PASV. By default it is the address that the client connected to.
+    /// The IPv4 address in the reply to PASV. Default: the address that the client connected to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertise: Option<Ipv4Addr>,
 }

@@ -18,7 +18,10 @@ const USER_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "a table such as { address = \"0.0.0.0:2022\" }")]
 pub struct Listen {
+    /// The IP address and the port.
     pub address: SocketAddr,
+    /// With `required`, each connection must come from a trusted proxy, and begin with a PROXY header of version 1 or
+    /// 2.
     #[serde(default)]
     pub proxy_protocol: ProxyProtocol,
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct Settings {
     /// The provider's issuer URL, exactly as the provider spells it.
     pub issuer: String,
+    /// The id under which the provider knows this site.
     pub client_id: String,
     /// File with the client's secret. It is read at each login.
     pub client_secret_file: PathBuf,
@@ -21,13 +22,13 @@ pub struct Settings {
     /// The scopes to ask for, beside `openid`.
     #[serde(default = "default_scopes")]
     pub scopes: Vec<String>,
-    /// The value that each of these claims must have, or hold in its list.
+    /// The value that each of these claims must have, or hold in its list. An example is `{ hd = "example.com" }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub require: BTreeMap<String, String>,
-    /// For the console: the first line that matches a person chooses the admin.
+    /// Only for the console. The first entry that matches a person chooses the admin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admins: Vec<AdminRule>,
-    /// How long a login lasts before the provider is asked again.
+    /// How long a login lasts before the provider is asked again, from 5 to 86,400 seconds.
     #[serde(default = "default_login_seconds")]
     #[schemars(range(min = 5, max = 86_400))]
     pub login_seconds: u32,
@@ -41,7 +42,7 @@ pub struct Settings {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AdminRule {
-    /// A claim such as `groups`. Dots reach nested claims.
+    /// A claim such as `groups`. Dots reach nested claims, as in `realm_access.roles`.
     pub claim: String,
     /// The value that the claim must have, or hold in its list.
     pub value: String,

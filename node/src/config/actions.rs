@@ -35,7 +35,7 @@ pub struct ActionsSection {
     pub retry_seconds: u32,
     /// Requests to a URL are signed with the secret in this file.
     pub secret_file: Option<PathBuf>,
-    /// The timeout of a hook call, from 1 to 300 seconds.
+    /// The timeout of a hook call, from 1 to 300 seconds. A program that takes longer is killed with its children.
     pub timeout_seconds: u64,
 }
 

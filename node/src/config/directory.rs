@@ -14,6 +14,7 @@ use super::check::ProblemCollector;
 pub struct DirectorySection {
     /// The name by which users refer to the directory. It must be the same on all nodes.
     pub name: String,
+    /// What checks the logins.
     pub kind: DirectoryKind,
     /// The absolute path of a program, or an HTTP or HTTPS URL. For `tahoe`, the URL of Tahoe's account server.
     #[serde(default, serialize_with = "super::actions::without_login")]
@@ -21,7 +22,8 @@ pub struct DirectorySection {
     /// The program's arguments.
     #[serde(default)]
     pub args: Vec<String>,
-    /// File with the program's environment, one `NAME=value` per line.
+    /// File with the program's environment, one `NAME=value` per line. Lines are literal, and the program inherits no
+    /// other variables.
     pub env_file: Option<PathBuf>,
     /// File with extra HTTP headers, one `Name: value` per line.
     pub headers_file: Option<PathBuf>,
@@ -31,15 +33,17 @@ pub struct DirectorySection {
     #[serde(default)]
     pub use_proxy: bool,
     /// The only kind of credential that an `external-auth` hook is asked about. The other kind is checked against the
-    /// stored user.
+    /// stored user. With `publickey`, the answer's `password` is stored.
     pub scope: Option<Scope>,
     /// Also asks an `external-auth` hook about a valid certificate. The hook gets it as the public key, as in SFTPGo.
     #[serde(default)]
     pub checks_certificates: bool,
-    /// Lets an `ldap` directory only check the users that name it. It creates none, and gives no group, key or home.
+    /// Lets an `ldap` directory only check the users that name it. It then takes no `home_below`, `after_import`,
+    /// `groups`, `allowed_…`, `ldap.key_attribute` or `ldap.require_group`.
     #[serde(default)]
     pub credentials_only: bool,
-    /// Counts a hook's exit code or HTTP error as a wrong credential, for hooks that have no other way to say no.
+    /// Counts a hook's exit code or HTTP error as a wrong credential. Set it for a hook that has no other way to say
+    /// no, or else guessers are never banned.
     #[serde(default)]
     pub failure_is_refusal: bool,
     /// Asks a `pre-login` hook only about unknown names. Its users become ordinary users.
@@ -52,21 +56,23 @@ pub struct DirectorySection {
     #[serde(default = "max_timeout_seconds")]
     pub timeout_seconds: u64,
     /// How long the directory's answer stays valid for open sessions, links and logins to the portal, from 1 to 86,400
-    /// seconds.
+    /// seconds. The default [depends on the kind](revocation.md).
     pub recheck_seconds: Option<u64>,
-    /// The folder inside which the homes must lie. Without it, only stores can be homes.
+    /// The folder inside which the homes must lie, by default under the user's name. Keep other users' homes out of it.
+    /// Without it, only stores can be homes.
     #[serde(default)]
     pub home_below: String,
-    /// The stores that a hook may give, as `ENDPOINT[/BUCKET[/PREFIX]]`, `s3://BUCKET[/PREFIX]` for AWS, or `*`.
+    /// The stores that a hook may give: `ENDPOINT[/BUCKET[/PREFIX]]`, `s3://BUCKET[/PREFIX]` for AWS,
+    /// `https://ACCOUNT.blob.core.windows.net[/CONTAINER[/PREFIX]]` for Azure, or `*`.
     #[serde(default)]
     pub allowed_stores: Vec<String>,
-    /// The virtual folders that a hook may mount, or `*`.
+    /// The virtual folders that a hook may mount, or `*`. A user may keep those that it already has.
     #[serde(default)]
     pub allowed_folders: Vec<String>,
-    /// The groups that a hook may give, or `*`.
+    /// The groups that a hook may give, or `*`. A user may keep those that it already has.
     #[serde(default)]
     pub allowed_groups: Vec<String>,
-    /// The roles that a hook may give, or `*`.
+    /// The roles that a hook may give, or `*`. A user may keep the one that it already has.
     #[serde(default)]
     pub allowed_roles: Vec<String>,
     /// The groups of the users of `ldap` or `tahoe`.
@@ -75,6 +81,7 @@ pub struct DirectorySection {
     /// For `tahoe`, the URL of the gateway's web API.
     #[serde(default)]
     pub gateway: String,
+    /// The server of an `ldap` directory.
     pub ldap: Option<LdapSection>,
 }
 
@@ -115,21 +122,25 @@ pub struct GroupMapping {
 pub struct LdapSection {
     /// `ldaps://HOST`, or `ldap://HOST` for StartTLS.
     pub url: String,
-    /// Up to three replicas of the server. They are asked in order if it fails.
+    /// Up to three replicas of the server. They are asked in order if it fails. All share one timeout.
     pub fallback_urls: Vec<String>,
     /// Sends passwords to an `ldap://` server in the clear, without StartTLS.
     pub plaintext: bool,
     /// The DN of the service account that searches for users. Without it, the search is anonymous.
     pub bind_dn: String,
+    /// File with the password of `bind_dn`.
     pub bind_password_file: Option<PathBuf>,
+    /// The entry below which users are searched.
     pub base_dn: String,
-    /// The search filter. `%username%` stands for the login name.
+    /// The search filter, which must find at most one entry. `%username%` stands for the login name. Users must not be
+    /// able to change an attribute that the filter compares with it.
     pub filter: String,
-    /// The attribute that names the user in the cluster.
+    /// The attribute that names the user in the cluster. Users must not be able to change it.
     pub username_attribute: String,
     /// The attribute with the user's public keys, such as `sshPublicKey`.
     pub key_attribute: Option<String>,
-    /// The attribute that identifies an entry after a rename. Without it, `entryUUID` or `objectGUID`.
+    /// The attribute that identifies an entry after a rename, such as `nsUniqueId`. Default: `entryUUID` or
+    /// `objectGUID`. After you change it, run `flotilla directory link` for each user.
     pub id_attribute: Option<String>,
     /// Refuses a user whom no `member_of` of the directory's `groups` matches.
     pub require_group: bool,

@@ -22,18 +22,22 @@ pub struct FtpSection {
     pub listen: Vec<Listen>,
     /// The `HOST` or `HOST:PORT` that partners connect to. Default: the host of `sftp.public_address`.
     pub public_address: String,
+    /// The certificate of the listeners.
     pub tls: FtpTlsSection,
-    /// This node's ports for data connections. Behind a balancer, each node needs its own.
+    /// This node's ports for data connections, at most 1,024. Behind a balancer, each node needs its own.
     pub passive_ports: PortRange,
-    /// The passive ports of all nodes. Set it where the balancer does not route by port.
+    /// The passive ports of all nodes, at most 1,024. Set it where the balancer does not route by port.
     pub cluster_ports: Option<PortRange>,
     /// The port for data connections that other nodes relay. It is opened only with `cluster_ports`, on the address of
     /// `peers.listen`.
     pub relay_port: u16,
     /// Serves PORT and EPRT, except behind a proxy.
     pub active: bool,
+    /// Which end of a data connection completes an upload. `careful` demands TLS's `close_notify`, or without TLS a
+    /// client that waits for the reply. `any` accepts every end but a reset or an ABOR. Prefer [the setting of one
+    /// user](ftp.md#a-partners-quirks), which overrides this.
     pub upload_end: UploadEnd,
-    /// How long a transfer waits for its data connection.
+    /// How long a transfer waits for its data connection, from 1 to 3,600 seconds.
     #[schemars(range(min = 1, max = 3_600))]
     pub data_timeout_seconds: u32,
 }
@@ -43,7 +47,7 @@ pub struct FtpSection {
 pub struct FtpTlsSection {
     /// PEM chain of the certificate, leaf first. Required unless all listeners have `tls = "off"`.
     pub certificate_file: Option<PathBuf>,
-    /// PEM private key of that certificate, readable by its owner only.
+    /// PEM private key of that certificate, without a passphrase. Only its owner may read it.
     pub key_file: Option<PathBuf>,
     /// Refuses data connections that do not resume the TLS session of their control connection.
     pub require_reuse: bool,

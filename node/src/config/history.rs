@@ -9,11 +9,11 @@ use super::check::ProblemCollector;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct HistorySection {
-    /// The archive keeps events for this many days.
+    /// The archive keeps events for this many days, at least 1.
     pub keep_days: u32,
-    /// The archive's size limit in MiB. Beyond it, the oldest events are removed early.
+    /// The archive's size limit in MiB, at least 100. Beyond it, the oldest events are removed early.
     pub max_mib: u32,
-    /// Answers a client only after the event of its operation is in the Raft log.
+    /// Answers a client only after the event of its operation is in the Raft log. It needs `sftp.file_events`.
     pub strict: bool,
     /// Records the SHA-256 of each upload that is written in order, over every protocol. The portal always does.
     pub checksums: bool,

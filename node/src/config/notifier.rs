@@ -49,6 +49,7 @@ pub struct MailSection {
     /// The login at the server. It needs `password_file` and TLS.
     #[serde(default)]
     pub username: String,
+    /// File with the password of `username`.
     pub password_file: Option<PathBuf>,
     /// The sender, such as `Flotilla <sftp@example.com>`.
     pub from: String,

@@ -19,7 +19,7 @@ const MAX_CONTACT_CHARACTERS: usize = 300;
 pub struct PortalSection {
     /// The listeners. The portal is off without one.
     pub listen: Vec<Listen>,
-    /// Required unless all listeners are on loopback.
+    /// The certificate of the listeners. It is required unless all listeners are on loopback.
     pub tls: Option<PortalTlsSection>,
     /// The address that partners and guests open, such as `https://files.example.com`. Default: that of the request.
     pub public_url: String,
@@ -35,12 +35,13 @@ pub struct PortalSection {
     pub accent_color: String,
     /// A line of plain text on every page that says whom to ask, of at most 300 characters.
     pub contact: String,
-    /// How long a login lasts.
+    /// How long a login lasts, from 1 to 720 hours.
     #[schemars(range(min = 1, max = 720))]
     pub login_hours: u32,
-    /// How long a new link may last.
+    /// How long a new link may last, from 1 to 3,650 days.
     #[schemars(range(min = 1, max = 3_650))]
     pub max_link_days: u32,
+    /// [Single sign-on](sign-on.md) for the portal.
     pub sign_on: Option<flotilla_sign_on::Settings>,
 }
 
@@ -49,7 +50,7 @@ pub struct PortalSection {
 pub struct PortalTlsSection {
     /// PEM chain of the certificate, leaf first.
     pub certificate_file: PathBuf,
-    /// PEM private key of that certificate, readable by its owner only.
+    /// PEM private key of that certificate, without a passphrase. Only its owner may read it.
     pub key_file: PathBuf,
 }
 

@@ -14,7 +14,8 @@ pub struct RulesSection {
     pub time_zone: String,
     /// How often the node looks for expired files. 0: only on request. Give all nodes the same.
     pub retention_interval_seconds: u32,
-    /// How long retention ignores that the clock has jumped ahead, up to 168. 0: retention uses the new time at once.
+    /// How long retention ignores that the [clock has jumped ahead](operate.md#a-wrong-clock), up to 168. 0: retention
+    /// uses the new time at once.
     pub clock_jump_hours: u32,
     /// The time after which an automation's job that makes no progress is reported as stuck.
     pub stuck_job_seconds: u32,

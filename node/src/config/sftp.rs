@@ -16,13 +16,15 @@ use super::check::ProblemCollector;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SftpSection {
+    /// The listeners.
     pub listen: Vec<Listen>,
     /// The `HOST` or `HOST:PORT` that partners connect to, such as the balancer's. The console shows it in a partner's
     /// connection details.
     pub public_address: String,
     /// Addresses or CIDR ranges whose PROXY headers are trusted.
     pub trusted_proxies: Vec<String>,
-    /// The key exchanges and MACs to offer. `default` offers those for older clients last, and `strict` omits them.
+    /// The [algorithms](compatibility.md#algorithms) to offer. `default` offers those for older clients last, and
+    /// `strict` omits them.
     pub algorithms: Algorithms,
     /// Changes the key exchanges of `algorithms`. `+NAME` adds one, `-NAME` removes one, and plain names replace all.
     pub kex_algorithms: Vec<String>,
@@ -36,7 +38,8 @@ pub struct SftpSection {
     pub compression: bool,
     /// The time for a login. It is 30 s at most while `startups_begin` or more connections are logging in.
     pub login_grace_seconds: u64,
-    /// The server's name in its identification string, after `SSH-2.0-`. The default reveals no library or version.
+    /// The server's name after `SSH-2.0-`, of at most 245 printable ASCII characters. The default reveals no library or
+    /// version.
     pub identification: String,
     /// A text of at most 4,096 bytes that SSH and FTP clients get before the login.
     pub login_banner: String,
@@ -44,36 +47,44 @@ pub struct SftpSection {
     pub keyboard_interactive: bool,
     /// Minutes without a request or a transfer after which a session ends. 0: never.
     pub idle_timeout: u32,
+    /// The most connections that this node accepts.
     pub max_connections: usize,
-    /// The number of unauthenticated connections at which `startups_percent` of new ones are dropped. The share rises
-    /// to 100 % at `startups_full`.
+    /// Once this many connections are logging in, the node begins to drop new ones. It drops only those from addresses
+    /// that have 8 or more such connections.
     pub startups_begin: usize,
+    /// The share of those new connections that is dropped at `startups_begin`. It rises to 100 at `startups_full`.
     pub startups_percent: u32,
+    /// Once this many connections are logging in, the node drops all new ones.
     pub startups_full: usize,
-    /// The limit of unauthenticated connections per address (IPv6: per /64). Connections from addresses with many of
-    /// them are dropped first.
+    /// The most connections that may be logging in from one address. An IPv6 /64 counts as one address.
     pub startups_per_source: usize,
+    /// Temporary [bans](bans.md) for addresses whose connections fail.
     pub penalties: PenaltiesSection,
-    /// With `close`, an upload is synced to disk before CLOSE is acknowledged. `none` skips the sync, as OpenSSH does.
+    /// With `close`, a file is on disk before CLOSE is answered. With `none`, the node does not wait for the disk, like
+    /// OpenSSH. A power failure of the storage may then undo acknowledged uploads and removals, and leave a user over
+    /// quota.
     pub durability: Durability,
-    /// When an upload becomes visible, numbered as in SFTPGo. 0: at OPEN. 1: at CLOSE. 2: at CLOSE, and an interrupted
-    /// upload can be resumed. A user's or group's `upload_mode` replaces it.
+    /// [When an upload becomes visible](transfers.md#choose-a-mode), numbered as in SFTPGo. 0: at OPEN. 1: at CLOSE. 2:
+    /// at CLOSE, and an interrupted upload can be resumed. A user's or group's `upload_mode` replaces it.
     #[schemars(range(max = 2))]
     pub upload_mode: u8,
     /// How long an interrupted upload can be resumed.
     pub keep_hours: u32,
-    /// How changes of mode, owner and times are handled, numbered as in SFTPGo. 0 and 2: applied. 1: silently ignored.
+    /// How changes of mode, owner and times are handled, numbered as in SFTPGo. 0 and 2: applied. 1: answered with OK,
+    /// but ignored.
     #[schemars(range(max = 2))]
     pub setstat_mode: u8,
-    /// Creates an upload's missing parent folders, if the user may create folders.
+    /// Creates an upload's missing parent folders, if the user has `create_dirs`.
     pub create_missing_folders: bool,
-    /// Lets SFTP's plain RENAME replace a file, as SFTPGo's does, if the user may overwrite files.
+    /// Lets SFTP's plain RENAME replace a file, as SFTPGo's does, if the user has `overwrite`. `posix-rename` and FTP's
+    /// RNTO always do.
     pub rename_replaces: bool,
-    /// The umask for new files and folders, as three or four octal digits.
+    /// The umask for new files and folders, as three or four octal digits up to `077`. Without it, the umask is `022`.
+    /// The process's umask then applies to folders too, and a folder's default ACL replaces both.
     pub umask: Option<String>,
-    /// The commands that clients may run over SSH.
+    /// The [commands](compatibility.md#scp-and-commands) that clients may run over SSH.
     pub commands: Vec<Program>,
-    /// Whether uploads, downloads and commands enter the cluster's history.
+    /// Whether uploads, downloads and commands enter the history. Those that an automation needs always do.
     pub file_events: bool,
     /// How long running transfers may continue after SIGTERM or `cluster drain` before the node ends them. At most an
     /// hour.
@@ -84,18 +95,24 @@ pub struct SftpSection {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PenaltiesSection {
+    /// The penalty for a connection that ends after wrong credentials.
     pub auth_failed_seconds: u64,
+    /// The penalty for a connection that ends without a login attempt.
     pub no_auth_seconds: u64,
+    /// The penalty for a connection that reaches `login_grace_seconds`.
     pub grace_seconds: u64,
     /// The penalty for a connection that a crowded node has closed, because its login took too long.
     pub crowded_seconds: u64,
+    /// The penalty for a connection that ends in a panic.
     pub crash_seconds: u64,
-    /// An address is banned once its penalties add up to this time.
+    /// An address is banned once its penalties add up to this time. The ban lasts until they expire.
     pub min_seconds: u64,
+    /// The limit of an address's penalties together.
     pub max_seconds: u64,
     /// The number of addresses to track. 0 disables penalties.
     pub sources: usize,
-    /// Addresses or CIDR ranges that are never banned.
+    /// The addresses or CIDR ranges that get no penalty, and that only `startups_full` limits. List health checks, a
+    /// balancer without the PROXY protocol, and addresses that many users share.
     pub exempt: Vec<String>,
 }
 

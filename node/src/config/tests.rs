@@ -1,6 +1,7 @@
 //! Tests of configuration layers, origins and error messages.
 
 mod ftp;
+mod reference;
 mod sign_on;
 
 use std::time::Duration;

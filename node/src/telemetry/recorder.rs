@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use metrics::counter;
+use metrics::{counter, describe_counter, describe_gauge, describe_histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+
+use super::descriptions::DESCRIPTIONS;
 
 /// The unlabelled counters that are registered with the value 0 at startup. Otherwise Prometheus's `rate()` would miss
 /// their first increment.
@@ -44,9 +46,19 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Installs the recorder; the handle renders `/metrics`.
 pub fn init_metrics() -> Result<PrometheusHandle> {
     let metrics = PrometheusBuilder::new().install_recorder().context("installing the metrics recorder")?;
+    describe_all();
     begin_at_zero();
     tokio::spawn(run_upkeep(metrics.clone()));
     Ok(metrics)
+}
+
+/// Describes each name for all three kinds, because only the call that records a metric says which kind it is.
+fn describe_all() {
+    for &(name, meaning) in DESCRIPTIONS {
+        describe_counter!(name, meaning);
+        describe_gauge!(name, meaning);
+        describe_histogram!(name, meaning);
+    }
 }
 
 fn begin_at_zero() {
@@ -74,6 +86,18 @@ mod tests {
         for name in INITIAL_COUNTERS {
             assert!(shown.lines().any(|line| line == format!("{name} 0")), "{name}: {shown}");
         }
+    }
+
+    #[test]
+    fn a_metric_comes_with_its_meaning() {
+        let recorder = PrometheusBuilder::new().build_recorder();
+        metrics::with_local_recorder(&recorder, || {
+            describe_all();
+            begin_at_zero();
+        });
+
+        let shown = recorder.handle().render();
+        assert!(shown.contains("# HELP flotilla_raft_fsyncs_total Syncs of the log.\n"), "{shown}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::tidy::{all_sources, manifest, root};
+use crate::generated::{arguments, check_last_table};
+use crate::tidy::{all_sources, manifest};
 
-const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
 const HEAD: &str = "| level | `sender` | `event` | message |\n|---|---|---|---|\n";
 
 /// What the lines without a fixed message mean, by their event or else their sender.
@@ -28,32 +28,6 @@ const MEANINGS: [(&str, &str); 17] = [
     ("snapshot_received", "This node has received a snapshot from the leader."),
     ("{sender}", "A user's transfer or command has ended. The first table lists the senders."),
 ];
-
-/// Splits the arguments of a log macro. `call` is the source text after the macro's opening parenthesis.
-fn arguments(call: &str) -> Vec<&str> {
-    let mut found = Vec::new();
-    let mut start = 0;
-    let mut depth = 0;
-    let mut in_string = false;
-
-    for (at, letter) in call.char_indices() {
-        match letter {
-            '"' => in_string = !in_string,
-            _ if in_string => {}
-            ',' | ')' if depth == 0 => {
-                found.push(call[start..at].trim());
-                start = at + 1;
-                if letter == ')' {
-                    return found;
-                }
-            }
-            '(' | '[' | '{' => depth += 1,
-            ')' | ']' | '}' => depth -= 1,
-            _ => {}
-        }
-    }
-    panic!("a log call has no end: {call}");
-}
 
 fn literal(code: &str) -> Option<String> {
     let text = code.strip_prefix('"')?.strip_suffix('"')?;
@@ -99,7 +73,7 @@ fn row(file: &Path, level: &str, call: &str) -> String {
 
 #[test]
 fn the_page_lists_the_log_lines_of_the_code() {
-    let mut table = String::from(HEAD);
+    let mut table = String::new();
     for level in ["error", "warn", "info"] {
         let mut rows = BTreeSet::new();
         for file in all_sources() {
@@ -118,12 +92,5 @@ fn the_page_lists_the_log_lines_of_the_code() {
         table.extend(rows);
     }
 
-    let path = root().join("docs/logs.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let current = [page.split(HEAD).next().unwrap(), &table].concat();
-    if std::env::var_os(WRITE).is_some() {
-        std::fs::write(path, current).unwrap();
-    } else {
-        assert!(page == current, "docs/logs.md is out of date: run this test with {WRITE}=1");
-    }
+    check_last_table("docs/logs.md", HEAD, &table);
 }

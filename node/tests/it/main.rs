@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod gate;
+mod generated;
 mod log_lines;
 mod metrics;
 mod pages;

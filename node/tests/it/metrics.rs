@@ -1,8 +1,15 @@
 //! Checks that `docs/metrics.md` lists every metric, and that the alert rules and the dashboard use no others.
 
-use std::collections::BTreeSet;
+#[path = "../../src/telemetry/descriptions.rs"]
+mod descriptions;
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::descriptions::DESCRIPTIONS;
+use crate::generated::{arguments, check_last_table};
 use crate::tidy::{all_sources, root};
+
+const HEAD: &str = "| metric | kind | labels | meaning |\n|---|---|---|---|\n";
 
 /// Returns the metric names in `text`, which are the words that start with `flotilla_`.
 fn names(text: &str) -> BTreeSet<String> {
@@ -14,36 +21,48 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Returns the metric names that the source code passes to `counter!`, `gauge!` and `histogram!`.
-fn of_the_code() -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
+/// A metric, as the calls that record it show it.
+struct Metric {
+    kind: &'static str,
+    labels: BTreeSet<String>,
+}
+
+/// Returns the metrics that the source code passes to `counter!`, `gauge!` and `histogram!`, by name.
+fn of_the_code() -> BTreeMap<String, Metric> {
+    let mut found = BTreeMap::new();
     for file in all_sources() {
         let text = std::fs::read_to_string(&file).unwrap();
-        for kind in ["counter", "gauge", "histogram"] {
-            for call in text.split(&format!("{kind}!(")).skip(1) {
-                let Some(name) = call.trim_start().strip_prefix('"').and_then(|rest| rest.split('"').next()) else {
-                    continue;
-                };
-                found.insert(name.to_owned());
+
+        for (opening, kind) in [("counter!(", "counter"), ("gauge!(", "gauge"), ("histogram!(", "summary")] {
+            for (at, _) in text.match_indices(opening) {
+                let arguments = arguments(&text[at + opening.len()..]);
+                let Some(name) = arguments[0].strip_prefix('"') else { continue };
+
+                let name = name.trim_end_matches('"').to_owned();
+                let metric = found.entry(name).or_insert(Metric { kind, labels: BTreeSet::new() });
+                for (label, _) in arguments.iter().filter_map(|argument| argument.split_once(" =>")) {
+                    metric.labels.insert(label.replace('"', "`"));
+                }
             }
         }
     }
     found
 }
 
-fn of_the_page() -> BTreeSet<String> {
-    let page = read("docs/metrics.md");
-    names(&page.lines().filter_map(|line| line.strip_prefix("| `")?.split(" |").next()).collect::<Vec<_>>().join(" "))
-}
-
 #[test]
 fn page_lists_every_metric_and_no_other() {
-    let (code, page) = (of_the_code(), of_the_page());
-    assert!(code.len() > 20, "the search found too little: {code:?}");
-    let missing: Vec<_> = code.difference(&page).collect();
-    let stale: Vec<_> = page.difference(&code).collect();
-    assert!(missing.is_empty(), "docs/metrics.md does not list {missing:?}");
-    assert!(stale.is_empty(), "docs/metrics.md lists what is not in the code: {stale:?}");
+    let mut code = of_the_code();
+    let mut rows = String::new();
+
+    for &(name, meaning) in DESCRIPTIONS {
+        let Some(Metric { kind, labels }) = code.remove(name) else {
+            panic!("{name} has a description, but the code does not record it");
+        };
+        rows += &format!("| `{name}` | {kind} | {} | {meaning} |\n", Vec::from_iter(labels).join(", "));
+    }
+
+    assert!(code.is_empty(), "node/src/telemetry/descriptions.rs lacks {:?}", code.keys());
+    check_last_table("docs/metrics.md", HEAD, &rows);
 }
 
 #[test]
@@ -61,11 +80,11 @@ fn counters_without_labels_begin_at_zero() {
 
 #[test]
 fn rules_and_board_use_only_metrics_that_exist() {
-    let page = of_the_page();
+    let known = BTreeSet::from_iter(of_the_code().into_keys());
     for file in ["deploy/prometheus/flotilla.rules.yml", "deploy/grafana/flotilla.json"] {
         let used: BTreeSet<_> = names(&read(file));
         assert!(used.len() > 8, "{file}: {used:?}");
-        let unknown: Vec<_> = used.difference(&page).collect();
+        let unknown: Vec<_> = used.difference(&known).collect();
         assert!(unknown.is_empty(), "{file} uses {unknown:?}");
     }
 }

@@ -8,12 +8,15 @@ const TIERS: [&str; 4] = ["Hot", "Cool", "Cold", "Archive"];
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AzureSettings {
+    /// The storage account. A SAS URL can name it instead.
     pub account_name: String,
+    /// The container. A SAS URL can name it instead.
     pub container: String,
     /// The end of the account's host name, or the account's URL. Empty means blob.core.windows.net.
     pub endpoint: String,
     /// The endpoint is the URL of an emulator, which has the account in its paths.
     pub use_emulator: bool,
+    /// [How the node logs in](store-providers.md#azure). Empty keys never select the node's own identity.
     pub credentials: AzureCredentials,
     /// The Entra tenant of a client secret or a workload identity.
     pub tenant_id: String,
@@ -21,7 +24,8 @@ pub struct AzureSettings {
     pub client_id: String,
     /// The tier of new files: Hot, Cool, Cold or Archive. Empty means the account's default.
     pub access_tier: String,
-    /// Accept files above 5,000 MiB. Their name is unreadable during CLOSE, and a failure then loses the old file.
+    /// Accepts files above 5,000 MiB. Such a file cannot be read during its CLOSE, and **a failure then loses the old
+    /// file too**.
     pub unsafe_large_files: bool,
 }
 

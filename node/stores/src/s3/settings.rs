@@ -8,31 +8,40 @@ use crate::http::base_url;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct S3Settings {
+    /// The bucket's name.
     pub bucket: String,
     /// The bucket's region. Empty means us-east-1.
     pub region: String,
     /// The server's URL. Empty means AWS.
     pub endpoint: String,
-    /// Put the bucket in the URL's path instead of its host name. Implied if the endpoint is an IP address.
+    /// Puts the bucket in the URL's path instead of its host name. An endpoint with an IP address implies it.
     pub force_path_style: bool,
+    /// How the node logs in. `static` uses `access_key` and the secret, and `node` uses AWS's usual chain. Empty keys
+    /// never select the node's own credentials.
     pub credentials: Credentials,
+    /// The id of a static key.
     pub access_key: String,
     /// A role to assume with the credentials.
     pub role_arn: String,
     /// The external id that the role's trust policy demands.
     pub external_id: String,
-    /// Accept the charges of a requester-pays bucket.
+    /// Accepts the charges of a requester-pays bucket.
     pub requester_pays: bool,
+    /// The storage class of new files.
     pub storage_class: String,
+    /// The canned ACL of new files.
     pub acl: String,
     /// Server-side encryption: `AES256` or `aws:kms`.
     pub encryption: String,
+    /// The key for `aws:kms`.
     pub kms_key_id: String,
-    /// Store the modification times that clients set as metadata. This costs a HEAD request for each listed file.
+    /// Stores the times that clients set, as the metadata `mtime`. That costs a HEAD request for each listed file, and
+    /// often a copy. The store must check `If-Match`. rclone needs this setting or `--size-only`, or else each sync
+    /// finds every file changed.
     pub keep_times: bool,
-    /// Use one part size throughout, instead of growing the parts of large files.
+    /// Gives all parts of an upload the same size, for stores that demand it.
     pub equal_parts: bool,
-    /// Do not probe for or send conditional requests.
+    /// Sends no conditional requests. By default, a node tests which conditions the store checks.
     pub no_conditions: bool,
 }
 

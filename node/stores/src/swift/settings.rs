@@ -6,21 +6,25 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SwiftSettings {
+    /// The URL of the authentication service.
     pub auth_url: String,
     /// The authentication API: 1 for Swift's own, 2 or 3 for Keystone.
     pub auth_version: u8,
     /// `ACCOUNT:USER` for version 1, `TENANT.USER` for 2, or `PROJECT@DOMAIN.USER@DOMAIN` for 3.
     pub username: String,
+    /// The separator between the tenant or project and the user in a login name.
     pub tenant_separator: String,
+    /// The separator before a domain in a login name.
     pub domain_separator: String,
     /// The region. Empty means the first in Keystone's catalog.
     pub region: String,
+    /// The type of the service in Keystone's catalog.
     pub service_type: String,
-    /// `public`, `internal` or `admin`.
+    /// The endpoint in Keystone's catalog: `public`, `internal` or `admin`.
     pub endpoint_type: String,
     /// The storage policy of new containers. Containers with another policy are hidden.
     pub storage_policy: String,
-    /// Hide the `.part` folders of large files from listings.
+    /// Hides the `.part` folders of large files from listings.
     pub hide_part_dir: bool,
 }
 
