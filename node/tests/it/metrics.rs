@@ -33,8 +33,9 @@ fn of_the_code() -> BTreeMap<String, Metric> {
     for file in all_sources() {
         let text = std::fs::read_to_string(&file).unwrap();
 
-        for (opening, kind) in [("counter!(", "counter"), ("gauge!(", "gauge"), ("histogram!(", "summary")] {
-            for (at, _) in text.match_indices(opening) {
+        for (called, kind) in [("counter", "counter"), ("gauge", "gauge"), ("histogram", "summary")] {
+            let opening = format!("{called}!(");
+            for (at, _) in text.match_indices(&opening) {
                 let arguments = arguments(&text[at + opening.len()..]);
                 let Some(name) = arguments[0].strip_prefix('"') else { continue };
 
