@@ -47,7 +47,7 @@ pub fn node_uri(cluster_id: &str, node: u64) -> String {
 
 /// Generates the CA of a new cluster.
 pub fn make_ca(cluster_id: &str) -> Result<Identity, PkiError> {
-    let key = KeyPair::generate()?;
+    let key = generate_key()?;
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, format!("Flotilla cluster {cluster_id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -58,7 +58,7 @@ pub fn make_ca(cluster_id: &str) -> Result<Identity, PkiError> {
 
 /// Generates a node's private key, as PEM.
 pub fn make_key() -> Result<String, PkiError> {
-    Ok(KeyPair::generate()?.serialize_pem())
+    Ok(generate_key()?.serialize_pem())
 }
 
 /// Issues a client and server certificate for a node's public key (DER SubjectPublicKeyInfo). `names` are the addresses
@@ -128,6 +128,11 @@ pub fn covers_name(certificate_pem: &str, name: &str) -> Result<bool, PkiError> 
     let der = der(certificate_pem)?;
     let parsed = ParsedCertificate::try_from(&der).map_err(|error| PkiError::Read(error.to_string()))?;
     Ok(ServerName::try_from(name).is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()))
+}
+
+/// Generates a P-256 key, because `sign` and `verify` know only that curve. rcgen's default is another one.
+fn generate_key() -> Result<KeyPair, PkiError> {
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }
 
 fn der(certificate_pem: &str) -> Result<CertificateDer<'static>, PkiError> {
