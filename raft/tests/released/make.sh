@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Creates the data folders that `raft/src/store/format/released.rs` opens: make.sh PROGRAM ARCHIVE
 # format-1.tar.gz comes from commit 75f60b4, level-7.tar.gz from 6aaa48e, level-10.tar.gz from 17e072e7,
-# level-13.tar.gz from eddf019f (0.2.0), level-14.tar.gz from e67a54c6 (0.3.0), and level-15.tar.gz from 0.4.0.
+# level-13.tar.gz from eddf019f (0.2.0), level-14.tar.gz from e67a54c6 (0.3.0), level-15.tar.gz from
+# 78be0cab (0.4.0), and level-16.tar.gz from 0.5.0.
 # Regenerate them only with those builds.
 set -euo pipefail
 flotilla=$1 archive=$2

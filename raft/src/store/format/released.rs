@@ -61,6 +61,11 @@ async fn the_data_folders_of_version_0_4_0_open() -> anyhow::Result<()> {
     opens_whole(unpacked("level-15.tar.gz")).await
 }
 
+#[tokio::test]
+async fn the_data_folders_of_version_0_5_0_open() -> anyhow::Result<()> {
+    opens_whole(unpacked("level-16.tar.gz")).await
+}
+
 async fn opens_whole(dir: TempDir) -> anyhow::Result<()> {
     for (node, store) in [(1, StoreChoice::Sled), (2, StoreChoice::Redb), (3, StoreChoice::Redb)] {
         let path = dir.path().join(node.to_string());
