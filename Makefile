@@ -291,9 +291,9 @@ import-million:  ## 1,000,000 users from PostgreSQL into three nodes, searched, 
 	$(CARGO) build --release --locked -p flotilla
 	jepsen/scripts/import-million.sh $(TARGET)/release/flotilla $(USERS)
 
-bench:           ## benchmark against other SFTP and FTPS servers in the same run (ARGS=compare: the table of jepsen/src/bin/bench/results.md; ARGS=--quick: a smoke test)
+bench:           ## benchmark against other SFTP and FTPS servers in the same run (ARGS=compare: the table of jepsen/benchmarks.md; ARGS=--quick: a smoke test)
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
-	TOOLS=$(abspath $(TARGET))/tmp $(TARGET)/release/bench --figures jepsen/src/bin/bench/results.md $(ARGS)
+	TOOLS=$(abspath $(TARGET))/tmp $(TARGET)/release/bench --figures jepsen/benchmarks.md $(ARGS)
 	$(if $(filter-out --quick,$(ARGS)),,$(CARGO) bench --locked -p flotilla-raft -p flotilla-model -p flotilla-vfs)
 
 ##@ Faults, long runs and the simulation

@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn the_page_of_figures_has_the_markers() {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/bin/bench/results.md")).unwrap();
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/benchmarks.md")).unwrap();
         assert!(replace_table(&page, "").is_some());
     }
 
