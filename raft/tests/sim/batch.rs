@@ -205,7 +205,8 @@ pub fn one(seed: u64, bug: &str) -> ExitCode {
     let mut outcome = run::run(Options { seed, keep_trace: false });
     let used = clock_gettime(ClockId::ProcessCPUTime);
     outcome.processor_ms = used.tv_sec as u64 * 1_000 + used.tv_nsec as u64 / 1_000_000;
-    let written = std::io::stdout().write_all(&postcard::to_vec(&outcome).unwrap());
+    let bytes = postcard::to_vec(&outcome).expect("an outcome holds no type that postcard cannot encode");
+    let written = std::io::stdout().write_all(&bytes);
     if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
