@@ -28,7 +28,7 @@ sh /opt/postinst configure
 
 def newest_rust_tests(crate):
     """Returns the program that cargo has last built from a crate's integration tests."""
-    programs = [path for path in (TOOLS.parent / "debug/deps").glob("it-*") if not path.suffix]
+    programs = [path for path in (TOOLS.parent / "debug/build").glob("*/*/out/it-*") if not path.suffix]
     own = [path for path in programs if f" {crate}/tests/it/main.rs" in path.with_suffix(".d").read_text()]
     return max(own, key=os.path.getmtime)
 

@@ -26,7 +26,8 @@ pub fn binary() -> Result<PathBuf> {
         return Ok(path.into());
     }
     let own = std::env::current_exe()?;
-    let found = own.ancestors().skip(1).take(3).map(|folder| folder.join("flotilla")).find(|path| path.is_file());
+    // Cargo puts a test into `build/CRATE/HASH/out`, below the folder of the programs.
+    let found = own.ancestors().skip(1).take(5).map(|folder| folder.join("flotilla")).find(|path| path.is_file());
     found.context("no `flotilla` beside the test binary: run `cargo build -p flotilla` first")
 }
 

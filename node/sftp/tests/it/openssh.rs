@@ -10,10 +10,10 @@ use std::{
 
 const SFTP: &str = "sftp";
 
-/// Returns the path of the example server, which `cargo test` builds next to the test binary's folder.
+/// Returns the path of the example server, which `cargo test` builds. The test itself lies in `build/CRATE/HASH/out`.
 fn server() -> PathBuf {
     let own = std::env::current_exe().unwrap();
-    own.parent().unwrap().parent().unwrap().join("examples/stdio_server")
+    own.ancestors().nth(5).unwrap().join("examples/stdio_server")
 }
 
 struct Field {
