@@ -2,14 +2,13 @@
 
 import contextlib
 import os
-import select
 import shlex
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from support.processes import CommandFailed, run, soon
+from support.processes import CommandFailed, has_ended, run, soon
 
 IMAGE = Path(os.environ["SHARES_IMAGE"])
 BED = Path(os.environ["SHARES_BED"])
@@ -93,10 +92,9 @@ class Machine:
 
     def cut_power(self):
         """Ends the machine without warning. It loses what its kernel has not written."""
-        process = os.pidfd_open(int(self.pid_file.read_text()))
-        signal.pidfd_send_signal(process, signal.SIGKILL)
-        assert select.select([process], [], [], 90)[0], "qemu has not ended"
-        os.close(process)
+        pid = int(self.pid_file.read_text())
+        os.kill(pid, signal.SIGKILL)
+        soon(lambda: has_ended(pid))
         self.pid_file.unlink()
 
         with contextlib.suppress(CommandFailed):

@@ -4,7 +4,6 @@ import json
 import math
 import os
 import re
-import select
 import shlex
 import signal
 import socket
@@ -14,7 +13,7 @@ import paramiko
 import requests
 
 from support.ftp_ports import Ports
-from support.processes import Processes, run, soon
+from support.processes import Processes, has_ended, run, soon
 from support.proxy import Proxy
 from support.servers import Folder, ok, plain
 
@@ -106,10 +105,8 @@ class Cluster(Processes):
                     os.kill(pid, signal.SIGKILL)
 
     def restart(self, node, *wrapper, until=None, signal=9):
-        process = os.pidfd_open(self.pids[node])
         os.kill(self.pids[node], signal)
-        assert select.select([process], [], [], 90)[0], "the killed node has not ended"
-        os.close(process)
+        soon(lambda: has_ended(self.pids[node]))
         name = f"after-{self.pids[node]}"
         self.spawn(name, *wrapper, *shlex.split(self.restarts[node]), **self.environment)
         self.pids[node] = self.running[name].pid

@@ -34,6 +34,17 @@ def soon(check, seconds=90):
         time.sleep(0.1)
 
 
+def has_ended(pid):
+    """Returns whether all threads of a process have ended, even if its parent has not collected it."""
+    # Some builds of Python lack `os.pidfd_open`, with which a test could wait for this.
+    try:
+        status = Path(f"/proc/{pid}/status").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+
+    return "State:\tZ" in status and "Threads:\t1\n" in status
+
+
 class CommandFailed(Exception):
     pass
 
