@@ -86,6 +86,8 @@ pub fn certify(
     }
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    // Strict clients, such as Python since 3.13, refuse a certificate that does not name its issuer's key.
+    params.use_authority_key_identifier_extension = true;
     let now = SystemTime::now();
     params.not_before = (now - BACKDATED).into();
     params.not_after = (now + life).into();
