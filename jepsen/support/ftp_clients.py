@@ -124,6 +124,8 @@ class Ftp(ftplib.FTP_TLS):
         with data, contextlib.suppress(OSError):
             if isinstance(data, ssl.SSLSocket):
                 data.unwrap()
+
+        clear_openssl_errors()
         return self.voidresp()
 
     def write(self, name, content, verb="STOR", at=None):
@@ -157,6 +159,12 @@ def await_reset(line, seconds=TIMEOUT_SECONDS):
     poll = select.poll()
     poll.register(line, select.POLLHUP)
     assert poll.poll(seconds * 1000), "the connection was not reset"
+
+
+def clear_openssl_errors():
+    """Python can keep a reset of one TLS connection queued, and report it for the next. A failing call clears it."""
+    with contextlib.suppress(ssl.SSLError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).set_ciphers("no such cipher")
 
 
 def refused(pattern, call, *arguments, **options):

@@ -25,6 +25,8 @@ PASSWORD_HASH = bcrypt.hashpw(PASSWORD.encode(), bcrypt.gensalt(4)).decode()
 def make_certificate(file, *more):
     """Writes a self-signed certificate for loopback, and its key with the suffix `.key`."""
     request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=127.0.0.1"
+    # Python accepts a CA only if it may sign certificates.
+    request += " -addext keyUsage=digitalSignature,keyCertSign"
     names = "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1"
     run("openssl", *request.split(), *more, "-addext", names, "-out", file, "-keyout", file.with_suffix(".key"))
 

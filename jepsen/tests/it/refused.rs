@@ -61,7 +61,8 @@ async fn guesses_are_counted(lab: &Lab) -> Result<()> {
     let filter = lab.folder().join("flotilla.conf");
     std::fs::write(&filter, behind.split("```").next().unwrap_or_default())?;
     let tool = fail2ban().await?;
-    let mut guesses = Command::new("python3");
+    // This package of Debian runs only on Debian's Python.
+    let mut guesses = Command::new("/usr/bin/python3");
     guesses.env("PYTHONPATH", tool.join("usr/lib/python3/dist-packages")).arg(tool.join("usr/bin/fail2ban-regex"));
     guesses.arg("-c").arg(tool.join("etc/fail2ban")).args(["--raw", "--out", "ip"]);
     guesses.arg(lab.folder().join("node2/node.log")).arg(&filter);
