@@ -107,8 +107,9 @@ class Azurite(Processes):
         if not request.headers["x-ms-blob-type"] and "blockid" not in request.path:
             return self.copy_blob(request)
 
-        # Azurite checks an account key before it finds that it lacks a call. It checks a SAS at the write below.
-        if "sig=" not in request.path and (said := request.forward())[0] != 501:
+        # Azurite checks an account key, and then answers 404, because the source's URL names this proxy.
+        # It checks a SAS at the write below.
+        if "sig=" not in request.path and (said := request.forward())[0] != 404:
             return said
         return self.put_from_url(request)
 

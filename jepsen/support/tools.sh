@@ -50,9 +50,8 @@ install_minio() {
   conda_packages minio "minio mc" minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41
 }
 
-# Azurite 3.38 does not find the source of a copy, so each upload fails there.
 install_azurite() {
-  local package=azurite@3.35.0
+  local package=azurite@3.38.0
   if [ "$(cat "$TOOLS/azurite/packages" 2>/dev/null)" = $package ]; then return; fi
 
   npm install --silent --prefix "$TOOLS/azurite" --ignore-scripts --no-audit --no-fund $package
