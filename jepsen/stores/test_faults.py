@@ -137,11 +137,18 @@ def test_a_read_never_mixes_two_contents(store, user_on):
 def test_of_two_edits_at_once_the_later_one_fails(s3, user_on, aside):
     user = with_file(user_on(s3))
     held = user.proxy.once(COMMIT, Hold())
-    later = aside(user.client(1).write, "f", b" and lost", "r+", at=3)
+    earlier = aside(user.client(1).write, "f", b"er", "r+", at=3)
     held.wait()
-    user.clients[0].write("f", b"er", "r+", at=3)
+
+    # A write would wait for the earlier edit's turn to end, so only the OPEN comes before the release.
+    later = user.clients[0].open("f", "r+", 0)
     held.release()
-    assert "changed by another" in str(later.exception())
+    earlier.result()
+
+    with pytest.raises(OSError, match="changed"):
+        later.seek(3)
+        later.write(b" and lost")
+        user.clients[0].finish(later)
     user.assert_holds({"f": 5})
 
 
