@@ -152,6 +152,19 @@ def test_of_two_edits_at_once_the_later_one_fails(s3, user_on, aside):
     user.assert_holds({"f": 5})
 
 
+def test_an_edit_fails_if_another_program_replaces_the_file_before_its_commit(s3, user_on, aside):
+    user = with_file(user_on(s3))
+    held = user.proxy.once(COMMIT, Hold())
+    edit = aside(user.client(1).write, "f", b" and lost", "r+", at=3)
+    held.wait()
+
+    s3.put(user.place, "f", b"new")
+    held.release()
+
+    assert "changed by another" in str(edit.exception())
+    assert user.clients[0].read("f") == b"new"
+
+
 def test_a_first_login_that_times_out_spares_the_next_one_its_look_at_the_files(s3, user_on):
     user = user_on(s3)
     s3.put(user.place, "f", b"x")
