@@ -78,6 +78,8 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
         return "a draft cannot be renamed onto a symlink"
     if step.verb in RENAMES and mirror.case.has_versions and draft and draft.began_as_edit:
         return "an open version cannot be renamed"
+    if meets_lost_edit(step, name, mirror):
+        return "an edit whose file was replaced or removed fails its session's request on that name"
     if is_download and mirror.case.has_versions and draft:
         return "with versions, a draft may be unreadable"
     if step.verb == "read" and mirror.case.storage == "s3":
@@ -93,6 +95,15 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
     if step.offset and step.offset not in lengths:
         return "REST needs the exact length"
     return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
+
+
+def meets_lost_edit(step: Step, name: str, mirror: Mirror) -> bool:
+    """Whether the request would reach another's file, while its client expects its own bytes there."""
+    if step.verb in ["chmod", "truncate"] and mirror.case.has_versions:
+        return any(one.began_as_edit and one.is_overtaken for one in mirror.held_by(step.session, name))
+
+    held = mirror.held_by(step.session, name) + mirror.held_by(step.session, step.target)
+    return any(one.may_become_edit and one.has_changes and one.is_replaced for one in held)
 
 
 def must_queue(name: str, upload: Upload | None, mirror: Mirror) -> bool:

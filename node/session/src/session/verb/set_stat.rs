@@ -29,6 +29,8 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
     let rights = mount.authorize(&work, &path.parent(), &attributes::needed(&wanted))?;
     if let Some(upload) = mount.find_upload(&work, path).await? {
         mount.authorize_resolved(&work, &path.parent(), &attributes::needed(&wanted)).await?;
+        // An overtaken edit is never stored, so the client would get OK for a change that no file gets.
+        upload.check_edited_file(mount, &work).await?;
         return upload.set_stat(mount, &work, wanted).await;
     }
     if wanted.size.is_some() {

@@ -127,6 +127,14 @@ impl Upload {
         self.check_same_file(mount, work).await
     }
 
+    /// Fails if the draft edits a file that has left its name. CLOSE can no longer publish such a draft.
+    pub async fn check_edited_file(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        if !self.naming.lock().is_edit {
+            return Ok(());
+        }
+        self.check_same_file(mount, work).await
+    }
+
     /// Fails unless the name holds what it held when the draft began.
     pub(super) async fn check_same_file(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let found = self.at_name(mount, work).await?;
