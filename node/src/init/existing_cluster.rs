@@ -14,7 +14,7 @@ use crate::stores::Stores;
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the operator can do if no node of the cluster is left.
-pub(super) const IF_ALL_ARE_LOST: &str = "If all nodes have lost their data, restore a backup on the first node with \
+const IF_ALL_ARE_LOST: &str = "If all nodes have lost their data, restore a backup on the first node with \
     `flotilla backup restore`. To start anew without the old users, remove the folder `.flotilla` from the top of each \
     storage instead. See \"All volumes are lost\" in docs/kubernetes.md";
 

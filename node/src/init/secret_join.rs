@@ -12,7 +12,6 @@ use flotilla_raft::{JoinRequest, JoinResponse, JoinSecret, ProvenResponse, Secre
 use tokio::time::{Instant, sleep};
 
 use super::contacts;
-use super::existing_cluster::IF_ALL_ARE_LOST;
 use crate::authority::wall_ms;
 use crate::join_secret;
 
@@ -61,7 +60,9 @@ impl SecretJoin<'_> {
 
         if !progress.has_found_node {
             bail!(
-                "no node answers: a new cluster needs `flotilla init` on one machine, and then its start. {IF_ALL_ARE_LOST}"
+                "no node answers: a new cluster needs `flotilla init` on one machine, and then its start. \
+                If all nodes have lost their data, restore a backup on the first node with `flotilla backup restore`. \
+                See \"All volumes are lost\" in docs/kubernetes.md"
             );
         }
         bail!("no node let this machine in within {} s: mend the cause, and run the same command again", time.as_secs())
