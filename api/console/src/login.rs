@@ -99,7 +99,10 @@ fn login_fields(form: &Form<'_>) -> Markup {
 
 fn first_run_fields(form: &Form<'_>) -> Markup {
     html! {
-        p.soft { "This cluster has no admin yet. The token from " code { "flotilla init" } " proves that it is yours." }
+        p.soft {
+            "This cluster has no admin yet. Its first admin token proves that it is yours. "
+            "By default, the first node has it in the file " code { "admin.token" } "."
+        }
         (form.field("token", "Admin token").autocomplete("off").required().autofocus().password())
         (form.field("username", "Name").autocomplete("username").required().text())
         (form.field("password", "Password").required().password())
