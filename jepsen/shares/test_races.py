@@ -14,16 +14,20 @@ def test_a_rename_beside_a_new_upload_loses_nothing(bed):
     partner = Paramiko(user)
     worker = Paramiko(user)
 
+    # SMB refuses a rename that meets a replacement, and how often that happens depends on the host's load.
     rounds = []
-    for number in range(40):
+    successes = 0
+    while len(rounds) < 40 or (successes < 20 and len(rounds) < 200):
+        number = len(rounds)
         name = f"in{number}"
         old = perform(partner, "upload", name)
         delay = random.uniform(0.3, 1.1) * (old.end - old.start)
         verb = random.choice(["rename", "posix_rename"])
         rounds.append([old, *race((0, partner, "upload", name), (delay, worker, verb, name, f"done{number}"))])
+        successes += len(acknowledged(rounds[-1:])) == 3
 
     assert_explained(bed.server, user, rounds)
-    assert sum(len(acknowledged([played])) == 3 for played in rounds) >= 20, "too few races had two successes"
+    assert successes >= 20, "too few races had two successes"
 
 
 def test_of_two_workers_exactly_one_takes_a_file(bed):
