@@ -6,7 +6,7 @@ A fault on sshd needs an entry too, so the runs check what each entry says about
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from outcome import HALF_FILE, WRONG_SUCCESS, Outcome, Run
+from outcome import HALF_FILE, RECORD_BYTES, WRONG_SUCCESS, Outcome, Run
 
 MODES = ["direct", "whole", "resumable"]
 SAME = "the same"
@@ -82,6 +82,23 @@ def cannot_finish_fragment(outcome: Outcome, run: Run) -> bool:
     return outcome.scenario.name in ["lftp put", "lftp resume"] and outcome.scenario.is_cut and is_refused
 
 
+def sends_stale_buffer(outcome: Outcome, run: Run) -> bool:
+    """lftp 4.9.2 seeks back after a lost connection, but may first write the bytes that it has already read."""
+    has_reconnected = outcome.scenario.job.program == "lftp" and outcome.scenario.is_cut and run is outcome.runs[0]
+    return has_reconnected and any(has_one_later_block(file, run.export) for file in run.files)
+
+
+def has_one_later_block(file: bytes, export: bytes) -> bool:
+    """Whether the file differs from the export in one block only, which holds a later part of the export."""
+    if len(file) != len(export) or file == export:
+        return False
+
+    starts = range(0, len(file), RECORD_BYTES)
+    wrong = [at for at in starts if file[at : at + RECORD_BYTES] != export[at : at + RECORD_BYTES]]
+    block = file[wrong[0] : wrong[-1] + RECORD_BYTES]
+    return export.find(block) > wrong[0]
+
+
 KNOWN_FAULTS = [
     KnownFault(
         WRONG_SUCCESS,
@@ -146,6 +163,22 @@ KNOWN_FAULTS = [
         "A collector removes the stored file during the append.",
         SAME,
         appends_to_collected_file,
+    ),
+    KnownFault(
+        WRONG_SUCCESS,
+        "lftp",
+        MODES,
+        "After a lost connection or node, lftp sometimes sends a later part of the file in place of an earlier one.",
+        SAME,
+        sends_stale_buffer,
+    ),
+    KnownFault(
+        HALF_FILE,
+        "lftp",
+        MODES,
+        "A collector takes a file in which lftp has misplaced a part.",
+        SAME,
+        sends_stale_buffer,
     ),
     KnownFault(
         HALF_FILE,

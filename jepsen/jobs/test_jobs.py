@@ -6,8 +6,8 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from exceptions import KNOWN_FAULTS, MODES, explanations
-from outcome import HALF_FILE, WRONG_SUCCESS
+from exceptions import KNOWN_FAULTS, MODES, explanations, has_one_later_block
+from outcome import HALF_FILE, WRONG_SUCCESS, content_of
 from play import THREADS, play_all
 from programs import JOBS
 from scenarios import Scenario, scenario_of
@@ -152,6 +152,15 @@ def test_jobs_on_one_connection_mix_no_files(site_for, mode):
     ]
 
     assert_stored(play_all(site_for(mode), scenarios))
+
+
+def test_only_lftps_own_damage_is_excused():
+    export = content_of("a", 160)
+
+    assert has_one_later_block(export[:16] + export[96:128] + export[48:], export)
+    for other in [bytes(32), content_of("o", 32), export[:32], export[128:144] + export[112:128]]:
+        assert not has_one_later_block(export[:64] + other + export[96:], export)
+    assert not has_one_later_block(export[:16] + export[96:], export)
 
 
 def test_the_manual_lists_the_known_faults():
