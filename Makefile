@@ -370,5 +370,5 @@ sim-gate:        ## the simulation's part of `make check`: a determinism check, 
 sim-replay:      ## SEED=n: one run with its trace
 	$(SIM) replay $(SEED)
 
-sim-mutants:     ## SECONDS=n: each planted bug below the sessions must be found, in the median of five seeds
-	$(SIM) score $(SECONDS)
+sim-mutants:     ## RUNS=n: three of five searches must find each planted bug below the sessions
+	$(SIM) score $(RUNS)

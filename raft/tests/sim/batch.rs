@@ -124,8 +124,6 @@ impl Sum {
 #[derive(Clone, Copy)]
 pub enum Bound {
     Clock(Duration),
-    /// A limit on CPU time, so that a busy machine covers as many seeds as an idle one.
-    Processor(Duration),
     /// Exactly this many seeds.
     Seeds(u64),
 }
@@ -150,7 +148,6 @@ impl Batch<'_> {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             let is_within_bound = match self.bound {
                 Bound::Clock(within) => began.elapsed() < within,
-                Bound::Processor(within) => done.lock().expect("a batch").0.processor() < within,
                 Bound::Seeds(count) => seed - self.first < count,
             };
             (is_within_bound && !failed.load(Ordering::Relaxed)).then_some(seed)

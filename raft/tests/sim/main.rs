@@ -23,7 +23,8 @@ use std::time::{Duration, Instant};
 use batch::{Batch, Bound, Sum};
 use run::{Options, Outcome};
 
-const USAGE: &str = "sim gate [FIRST_SEED] | soak SECONDS [FIRST_SEED] | replay SEED | hunt BUG SEED SECONDS | score [SECONDS] [BUG...]";
+const USAGE: &str =
+    "sim gate [FIRST_SEED] | soak SECONDS [FIRST_SEED] | replay SEED | hunt BUG SEED RUNS | score [RUNS] [BUG...]";
 
 /// The number of seeds that `sim gate` runs. It is a count, not a time, so that fast and slow machines run the same
 /// seeds.
@@ -42,9 +43,9 @@ fn main() -> ExitCode {
         ["replay", seed] => replay(number(seed).unwrap_or(1)),
         // A batch's own processes.
         [batch::ONE, seed, bug] => batch::one(number(seed).unwrap_or(1), bug),
-        ["hunt", bug, seed, seconds] => score::hunt(bug, number(seed).unwrap_or(1), number(seconds).unwrap_or(120)),
-        ["score"] => score::score(120, &[]),
-        ["score", seconds, bugs @ ..] => score::score(number(seconds).unwrap_or(120), bugs),
+        ["hunt", bug, seed, runs] => score::hunt(bug, number(seed).unwrap_or(1), number(runs).unwrap_or(score::RUNS)),
+        ["score"] => score::score(score::RUNS, &[]),
+        ["score", runs, bugs @ ..] => score::score(number(runs).unwrap_or(score::RUNS), bugs),
         // The test runner passes this to every test binary.
         ["--list", ..] => ExitCode::SUCCESS,
         _ => {

@@ -1,10 +1,9 @@
-//! Tests that the simulation finds deliberately planted bugs. Each bug is searched for five times, and the median
-//! search time must be within the limit.
+//! Tests that the simulation finds deliberately planted bugs. Each bug is searched for five times, and most
+//! searches must find it.
 //!
-//! Times are CPU times, so they do not depend on the machine's load.
+//! A search ends after a number of runs. With a time limit, a slow machine would miss the rarest bugs.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use crate::batch::{Batch, Bound};
 
@@ -23,15 +22,18 @@ pub const BUGS: [&str; 10] = [
     "lease-read",
 ];
 
+/// The default number of runs in one search. About one run in 40 shows `extension-from-apply`, the rarest bug.
+pub const RUNS: u64 = 150;
+
 /// Looks for one planted bug. Prints how long it took; fails if it was not found.
-pub fn hunt(bug: &str, seed: u64, seconds: u64) -> ExitCode {
-    if found(bug, seed, seconds).is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+pub fn hunt(bug: &str, seed: u64, runs: u64) -> ExitCode {
+    if found(bug, seed, runs).is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Runs simulations with a planted bug until one fails. Returns the CPU seconds used, or `None` if the bug was not
-/// found in time. `hunt` selects the range of seeds.
-fn found(bug: &str, hunt: u64, seconds: u64) -> Option<f64> {
-    let bound = Bound::Processor(Duration::from_secs(seconds));
+/// Runs simulations with a planted bug until one fails. Returns the CPU seconds used, or `None` if no run found
+/// the bug. `hunt` selects the range of seeds.
+fn found(bug: &str, hunt: u64, runs: u64) -> Option<f64> {
+    let bound = Bound::Seeds(runs);
     let (sum, failed) = Batch { first: hunt * 1_000_000, bound, at_once: 1, bug }.run();
     let took = sum.processor().as_secs_f64();
     let Some(outcome) = failed else {
@@ -44,9 +46,8 @@ fn found(bug: &str, hunt: u64, seconds: u64) -> Option<f64> {
     (!outcome.trace.is_empty()).then_some(took)
 }
 
-/// Searches for each planted bug five times, with different seeds. Fails if a bug's median search time exceeds
-/// `seconds`.
-pub fn score(seconds: u64, only: &[&str]) -> ExitCode {
+/// Searches for each planted bug five times, with different seeds. Fails if three searches miss the same bug.
+pub fn score(runs: u64, only: &[&str]) -> ExitCode {
     if !cfg!(feature = "planted-bugs") {
         eprintln!("this build has no planted bugs: `make sim-mutants`");
         return ExitCode::from(2);
@@ -54,7 +55,7 @@ pub fn score(seconds: u64, only: &[&str]) -> ExitCode {
     let bugs: Vec<&str> = if only.is_empty() { BUGS.to_vec() } else { only.to_vec() };
     let mut caught = 0;
     for bug in &bugs {
-        let mut times: Vec<Option<f64>> = (1..=5).map(|hunt| found(bug, hunt, seconds)).collect();
+        let mut times: Vec<Option<f64>> = (1..=5).map(|hunt| found(bug, hunt, runs)).collect();
         times.sort_by(|one, two| one.unwrap_or(f64::MAX).total_cmp(&two.unwrap_or(f64::MAX)));
         let median = times[times.len() / 2];
         caught += usize::from(median.is_some());
