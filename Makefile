@@ -199,8 +199,8 @@ test-boot: test-programs ## the package under systemd on three small machines, w
 	deploy/boot.sh install
 	.ci/twice boot deploy/boot.sh $(TARGET)/debug/flotilla
 
-# The upgrade begins with this commit, which is release 0.4.0. RELEASED_BIN names a program that is already built.
-RELEASED = 78be0cab
+# The upgrade begins with this commit, which is release 0.5.0. RELEASED_BIN names a program that is already built.
+RELEASED = ddac047a
 test-procedures: test-needs test-programs ## the manual's steps for growing, replacing a node, a restore and an upgrade, under systemd (root on Debian; 4 minutes)
 	set -e; released=$${RELEASED_BIN:-$$(jepsen/scripts/build-release.sh $(RELEASED) $(TARGET))}; \
 	  RELEASED_BIN=$$(realpath -e "$$released") jepsen/pytest.sh procedures $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
