@@ -201,6 +201,12 @@ impl Verb {
         matches!(self, Verb::GetStatus | Verb::Inspect) || self.reads_records()
     }
 
+    /// Returns whether this operation is served below the floor of feature levels. An operator needs these to get the
+    /// cluster past it.
+    pub fn works_below_floor(self) -> bool {
+        matches!(self, Verb::GetStatus | Verb::Inspect | Verb::SaveBackup | Verb::RemoveNode)
+    }
+
     /// Returns whether this operation is a read that may use stale state, if the request's `consistency` option allows
     /// it.
     pub fn reads_records(self) -> bool {

@@ -34,6 +34,11 @@ impl Service {
         handler: impl FnOnce(Request) -> F,
     ) -> Result<R, ApiError> {
         let served = async move {
+            // This comes first, because a login writes a log entry that an old member may be unable to read.
+            if verb.is_some_and(|verb| !verb.works_below_floor()) {
+                self.require_floor().await?;
+            }
+
             let origin = Origin::of(request.extensions());
             let caller = self.authorize(request.headers(), &origin, verb).await?;
             request.extensions_mut().insert::<Caller>(caller.clone());

@@ -15,6 +15,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{StatusCode, Uri};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use flotilla_net::trusted_proxies::TrustedProxies;
@@ -116,7 +117,9 @@ impl ApiServer {
         let calls = rest.merge(calls);
         let on_socket = calls.clone().route("/livez", get(livez));
         let local = config.local.map(|path| LocalListener::bind(&path, without_last_slash(on_socket))).transpose()?;
-        let console = config.console.unwrap_or_default().layer(axum::Extension(shutdown.clone())).layer(logged);
+        let from_floor = axum::middleware::from_fn_with_state(Arc::clone(&service), refuse_below_floor);
+        let console = config.console.map(|routes| routes.route_layer(from_floor)).unwrap_or_default();
+        let console = console.layer(axum::Extension(shutdown.clone())).layer(logged);
         let admin = console.merge(calls).merge(plain.clone()).merge(metrics);
         let (admin, plain) = (without_last_slash(admin), without_last_slash(plain));
         let health = match config.health {
@@ -185,6 +188,14 @@ impl ApiServer {
             () = upkeep => {}
         }
         Ok(())
+    }
+}
+
+/// Answers in place of the console while the cluster is below the floor of feature levels.
+async fn refuse_below_floor(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
+    match service.require_floor().await {
+        Ok(()) => next.run(request).await,
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.message).into_response(),
     }
 }
 

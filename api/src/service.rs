@@ -264,7 +264,6 @@ impl Service {
         let request_id = id.unwrap_or_else(new_request_id);
         // Keep commands that are invalid in every state out of the log.
         command.check_bounds().map_err(|refusal| ApiError { request_id: Some(request_id), ..refusal.into() })?;
-        command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
         self.release_empty_homes(caller, &command).await;
         self.try_new_request(caller, id, &command)
             .await
@@ -392,11 +391,7 @@ impl Service {
     pub(crate) async fn hash(&self, password: String, kind: PasswordKind) -> Result<String, ApiError> {
         let password = match checks::password(password, kind)? {
             Password::Hashed(hash) => {
-                if flotilla_auth::foreign::is_newer_form(&hash) {
-                    self.require_feature_level(flotilla_model::level::MORE_HASHES, "this kind of password hash")?;
-                }
                 if flotilla_auth::stored::is_des(&hash) {
-                    self.require_feature_level(flotilla_model::level::DES_HASHES, "a DES password hash")?;
                     request_context::warn("password: only the first eight characters count in a DES hash".to_owned());
                 }
                 return Ok(hash);

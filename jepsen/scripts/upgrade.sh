@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # upgrade.sh OLD_BIN NEW_BIN: upgrades three nodes on loopback one by one, while OpenSSH and curl upload through all.
-# Needs jq and curl.
+# OLD_BIN is the previous release. Needs jq and curl.
 set -Eeuo pipefail
 old=$(realpath "$1") new=$(realpath "$2") base=${BASE_PORT:-9400} pids=()
 if cmp -s "$old" "$new"; then echo "both programs are the same" >&2; exit 2; fi
@@ -49,31 +49,17 @@ await_traffic() { # Waits for ten more uploads of each client.
   done
 }
 
-# Programs without the command `ban` are below feature level 9. They store groups, but do not apply them.
-is_early=true
-if "$old" ban --help >/dev/null 2>&1; then
-  is_early=false
-fi
-
 mkdir files sent 1 2 3; ssh-keygen -q -t ed25519 -N '' -f key
 for node in 1 2 3; do
   own=(--config "$PWD/$node/flotilla.toml" --data "$PWD/$node/data" --name "m$node" --storage "files=$PWD/files"
     --sftp 127.0.0.1:$((base + node)) --admin 127.0.0.1:$((base + 10 + node)) --peer 127.0.0.1:$((base + 20 + node)))
   if ((node == 1)); then "$old" init --token-out token "${own[@]}"; else "$old" join "$(cli "$old" 1 cluster token)" "${own[@]}"; fi
-  # Early snapshots make the new program start its archive from the state's window.
+  # Frequent snapshots make each program read the other's.
   FLOTILLA_RAFT__SNAPSHOT_ENTRIES=20 serve "$old" $node
 done
 soon holds '[.nodes[] | select(.role == "leader" or .role == "voter")] | length == 3' rest cluster
 cli "$old" 1 user add busy --key-file key.pub --no-password --quota-size 10GiB --max-sessions 8
-$is_early || cli "$old" 1 user add partner --key-file key.pub --no-password
-# An early program stores this group and ignores it. The partner's uploads show that the new one does so too.
-! $is_early || rest loaddata --json @- <<JSON
-{"version": 16, "folders": [{"name": "shared", "mapped_path": "$PWD/files/shared"}],
- "groups": [{"name": "readers", "user_settings": {"home_dir": "$PWD/files/readers/%username%", "permissions": {"/": ["list"]}},
-             "virtual_folders": [{"name": "shared", "virtual_path": "/shared", "quota_size": 1000}]}],
- "users": [{"username": "partner", "status": 1, "public_keys": ["$(cat key.pub)"], "permissions": {"/": ["*"]},
-            "groups": [{"name": "readers", "type": 1}]}]}
-JSON
+cli "$old" 1 user add partner --key-file key.pub --no-password
 
 touch restarting outages acknowledged-{curl,openssh}
 clients=()
@@ -84,16 +70,13 @@ done
 
 for node in 2 3 1; do
   upload before$node
-  ! $is_early || holds 'all(.details.key == null)' cli "$old" 2 events --user partner -o json
   echo $((base + node)) >restarting
   kill "${pids[node]}"; wait "${pids[node]}"
   await_traffic
   serve "$new" $node
   : >restarting
-  # What the old nodes can serve is still taken, and the rest is refused.
   soon cli "$new" $node user update partner --description "node $node is new"
   cli "$new" $node group add "label$node"
-  if $is_early && ((node != 1)) && cli "$new" $node user update partner --file-patterns '/=!*'; then false; fi
 done
 soon holds '.feature_level == ([.nodes[].feature_level] | max)' cli "$new" 1 cluster status -o json
 await_traffic
@@ -109,11 +92,8 @@ while read -r name; do
   cmp "sent$name" "files/busy$name"
 done < <(cat acknowledged; find files/busy -type f -printf '/%P\n')
 soon holds ".used_size == $(cat files/busy/* | wc -c)" cli "$new" 1 quota show busy -o json
-if ! $is_early; then
-  cli "$new" 1 events --user busy --kind upload --status ok -o json | jq -r '.[].object_name' | grep -xFf acknowledged | sort | diff - acknowledged
-fi
+cli "$new" 1 events --user busy --kind upload --status ok -o json | jq -r '.[].object_name' | grep -xFf acknowledged | sort | diff - acknowledged
 
-# Only feature level 9 names a login's key.
 holds '.[0].details.key' cli "$new" 1 events --kind session_opened --newest-first -o json
 last=$(rest 'events?limit=1' | jq .last)
 head=$last:$(rest "events?since=$((last - 1))" | jq -r '.events[0].hash')
@@ -121,10 +101,6 @@ for node in 1 2 3; do
   cli "$new" $node events --user partner --kind upload --status ok -o json | jq -r '.[].object_name' | sort | diff - <(sort uploaded)
   soon holds ".first == 1 and .last >= $last" "$new" events verify $node/data --head "$head" -o json
 done
-if $is_early; then
-  cli "$new" 1 group activate readers
-  holds '.effective | .permissions["/"] == ["list"] and .virtual_folders[0].quota_size == 1000' rest users/partner
-fi
 if grep -E 'panicked at|archive is damaged' ./?/log; then exit 1; fi
 echo "$(wc -l <acknowledged) uploads were acknowledged during the upgrade, and all are whole"
 echo "$(wc -l <uploaded) uploads have one event each; three archives agree through $head; see $PWD"

@@ -14,10 +14,10 @@ use async_trait::async_trait;
 use aws_lc_rs::hmac;
 use flotilla_api::{HostKeyChange, HostKeyView, PasswordMarker, Vault, VaultError};
 use flotilla_auth::algorithms::RSA_RISK;
-use flotilla_cluster::{Cluster, new_request_id, voter_notes};
+use flotilla_cluster::{Cluster, floor, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, NewNode, PutSecret, ResealSecrets};
-use flotilla_model::level::{FEATURE_LEVEL, JOIN_SECRETS};
-use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
+use flotilla_model::level::FEATURE_LEVEL;
+use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal, level_of};
 use flotilla_raft::roster::{Voucher, voucher_message};
 use flotilla_raft::{Handle, JOIN_VERSION, JoinHandler, JoinRequest, JoinResponse, JoinSecret, Welcome, pki};
 use flotilla_ssh::KeyType;
@@ -125,7 +125,7 @@ impl ClusterAuthority {
 
     /// Refuses a program that could not read the cluster's log.
     async fn check_level(&self, request: &JoinRequest) -> Result<(), JoinResponse> {
-        let offered = request.feature_level();
+        let offered = level_of(&request.program);
         if offered >= FEATURE_LEVEL {
             return Ok(());
         }
@@ -144,7 +144,7 @@ impl ClusterAuthority {
         }
 
         let why = format!(
-            "the cluster needs feature level {needed}, and this machine's program supports at most {offered}: \
+            "the cluster needs feature level {needed}, which this machine's program lacks: \
              install the cluster's version ({}) and run the same command again",
             env!("CARGO_PKG_VERSION")
         );
@@ -166,11 +166,6 @@ impl ClusterAuthority {
         let policy = self.join_policy.as_ref().ok_or_else(|| later("that node has no join secret".to_owned()))?;
         let node = new_node(request);
         policy.check_name(&node, &self.handle.state()).await.map_err(later)?;
-        if self.handle.state().feature_level() < JOIN_SECRETS {
-            return Err(later(
-                "the secret needs this version on every node: finish the upgrade, or use a token".into(),
-            ));
-        }
 
         let actor = format!("{} with the secret from {}", actor(request), from.ip().to_canonical());
         self.admit(request, Command::AdmitWithSecret(node), &actor).await
@@ -178,6 +173,9 @@ impl ClusterAuthority {
 
     async fn admit(&self, request: &JoinRequest, command: Command, actor: &str) -> Result<Welcome, JoinResponse> {
         let later = |why| JoinResponse::Refused { why, again: true };
+        if let Some(obstacle) = floor::obstacle(&self.handle.state()) {
+            return Err(later(obstacle));
+        }
         self.check_level(request).await?;
         if let Some(policy) = &self.join_policy {
             policy.check_markers(&self.handle.state()).map_err(later)?;

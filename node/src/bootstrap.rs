@@ -87,7 +87,7 @@ impl Bootstrap {
             if cluster.state().secret(HOST_KEYS).is_some() {
                 return Ok(());
             }
-            if cluster.state().settings().is_none() {
+            if cluster.state().is_below_floor() {
                 applied.changed().await.context("consensus ended")?;
             } else if cluster.barrier(SUBMIT_TIMEOUT).await.is_ok() {
                 break;

@@ -6,7 +6,6 @@ mod actions;
 mod check;
 pub mod command;
 pub mod directory;
-mod frozen;
 mod ftp;
 mod history;
 mod join;

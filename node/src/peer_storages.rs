@@ -10,7 +10,6 @@ use std::time::Duration;
 use flotilla_api::clock::wall_ms;
 use flotilla_cluster::report::NodeReport;
 use flotilla_model::StorageName;
-use flotilla_model::level::UPLOAD_PROBLEMS;
 
 use crate::readiness::NodeReadiness;
 
@@ -37,7 +36,7 @@ async fn better_elsewhere(node: &NodeReadiness) -> Vec<StorageName> {
     let mut names = Vec::from_iter(unwritable.map(|storage| storage.name));
     let state = node.cluster.state();
 
-    if names.is_empty() || state.feature_level() < UPLOAD_PROBLEMS {
+    if names.is_empty() {
         return Vec::new();
     }
 

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use flotilla_api::Readiness;
-use flotilla_cluster::Cluster;
 use flotilla_cluster::lease::TTL_MS;
+use flotilla_cluster::{Cluster, floor};
 use flotilla_model::StorageName;
 use flotilla_session::Core;
 
@@ -45,6 +45,8 @@ impl NodeReadiness {
             vec!["waiting for a quorum of the cluster's nodes, or catching up with it".to_owned()]
         } else if status.leader.is_none() || !has_lease {
             vec!["waiting for a quorum of the cluster's nodes".to_owned()]
+        } else if let Some(obstacle) = floor::obstacle(&self.cluster.state()) {
+            vec![obstacle]
         } else {
             self.storage_reasons()
         };
@@ -87,7 +89,11 @@ impl Readiness for NodeReadiness {
             Some(left) if left < MIN_LEASE_MS => reasons.push(format!("lease has {left} ms left: no quorum?")),
             Some(_) => {}
         }
-        reasons.extend(self.storage_reasons());
+        // A node that is catching up passes through old levels, which are no reason for the operator to act.
+        match floor::obstacle(&self.cluster.state()) {
+            Some(obstacle) if status.caught_up => reasons.push(obstacle),
+            _ => reasons.extend(self.storage_reasons()),
+        }
         reasons
     }
 }

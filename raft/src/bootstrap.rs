@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_model::command::{InitCluster, PutNode};
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, CommandId, Refusal};
 use openraft::errors::{InitializeError, RaftError};
 use openraft::impls::BasicNode;
@@ -43,7 +44,12 @@ async fn record_once(proposer: &Proposer, config: &Config) -> Result<(), String>
     if proposer.shared.state().settings().is_none() {
         let command = Command::InitCluster(InitCluster { cluster_id: config.cluster_id.clone() });
         match submit(proposer, command).await? {
-            Ok(()) | Err(Refusal::AlreadyInitialised { .. }) => {}
+            // The first members all run this program. An existing cluster may have older ones, so its level stays.
+            Ok(()) => {
+                let raise = Command::RaiseFeatureLevel(FEATURE_LEVEL);
+                submit(proposer, raise).await?.map_err(|refusal| refusal.to_string())?;
+            }
+            Err(Refusal::AlreadyInitialised { .. }) => {}
             Err(refusal) => return Err(refusal.to_string()),
         }
     }

@@ -331,8 +331,7 @@ impl Cluster for Handle {
 
         match self.send_manage(session.node, ManageRequest::HasStalled(session), DEADLINE).await {
             Ok(ManageResponse::HasStalled(has_stalled)) => has_stalled,
-            // Below this level the node may just not know the question.
-            _ => self.state().feature_level() >= flotilla_model::level::UPLOAD_MODES,
+            _ => true,
         }
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::{EventArchive, StateChange};
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{ApplyOutput, Effect, Entry, State};
 use futures::{Stream, StreamExt};
 use openraft::EntryPayload;
@@ -148,6 +149,7 @@ impl StateMachine {
         let entry = Entry::decode(bytes)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {error}")))?;
         let ApplyOutput { replies, effects, .. } = self.advance(|state| state.apply(index, &entry));
+        check_level(&self.state)?;
         self.shared.lease_tracker().observe(&entry, &replies, &self.state);
         batch.effects.extend(effects);
         Ok(replies)
@@ -182,6 +184,20 @@ impl StateMachine {
             }
         }
     }
+}
+
+/// Stops a program that is older than its data. It would apply the next entries by its own rules, and could then store
+/// a snapshot that differs from its peers'.
+fn check_level(state: &State) -> io::Result<()> {
+    let level = state.feature_level();
+    if level <= FEATURE_LEVEL {
+        return Ok(());
+    }
+
+    Err(io::Error::other(format!(
+        "the cluster has feature level {level}, and this program supports only {FEATURE_LEVEL}: \
+         install the other nodes' release, and start it on the same data folder"
+    )))
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -224,6 +240,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         if found.signature() != meta.signature() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot file is not the one announced"));
         }
+        check_level(&state)?;
         if let Some(archive) = &self.archive {
             archive.append_window(&state);
         }

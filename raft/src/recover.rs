@@ -157,7 +157,7 @@ async fn write(
 /// Builds the entry that records the lost period and removes the `dropped` nodes.
 fn recovery_entry(state: &State, committed: u64, dropped: &[NodeId], wall: WallTime) -> Entry {
     // The only member runs this program, so the level can rise at once.
-    let raise = Command::RaiseFeatureLevel(level::LOST_PERIODS);
+    let raise = Command::RaiseFeatureLevel(level::FEATURE_LEVEL);
     let note = Command::Note(Note::Recovered { since: state.history_complete_until(committed, wall) });
     let known = state.nodes().map(|row| row.id).filter(|node| dropped.contains(node));
     let removals = known.map(|node| Command::RemoveNode(RemoveNode { node, lost: true }));

@@ -5,6 +5,8 @@
 //!
 //! A node counts as removed if its id was assigned (it is at most `Settings::last_node`) but is no longer listed.
 
+mod outdated;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use self::outdated::Outdated;
 use crate::folder::{self, FolderError, StoreStart};
 use crate::pki;
 use crate::types::Membership;
@@ -140,6 +143,7 @@ pub struct RosterStore {
     current: ArcSwap<Roster>,
     changed: watch::Sender<LogIndex>,
     only_voter_commit: Mutex<Option<OnlyVoterCommit>>,
+    outdated: ArcSwap<BTreeMap<NodeId, Outdated>>,
 }
 
 impl RosterStore {
@@ -156,6 +160,7 @@ impl RosterStore {
             current: ArcSwap::from_pointee(now),
             changed,
             only_voter_commit: Mutex::default(),
+            outdated: ArcSwap::default(),
         }))
     }
 
@@ -168,6 +173,7 @@ impl RosterStore {
             current,
             changed: watch::Sender::new(0),
             only_voter_commit: Mutex::default(),
+            outdated: ArcSwap::default(),
         })
     }
 
@@ -188,6 +194,11 @@ impl RosterStore {
         self.current.load().still_admits(node, public_key, vouched_by)
     }
 
+    /// Returns the process of `node` that has registered too low a feature level, if there is one.
+    pub(crate) fn outdated(&self, node: NodeId) -> Option<Outdated> {
+        self.outdated.load().get(&node).cloned()
+    }
+
     /// Returns the last entry that this node has applied while the cluster had one voter.
     pub fn only_voter_commit(&self) -> Option<OnlyVoterCommit> {
         *self.only_voter_commit.lock()
@@ -206,6 +217,8 @@ impl RosterStore {
         if state.settings().is_none() {
             return;
         }
+        self.outdated.store(Arc::new(outdated::find(state)));
+
         let (known, mut new) = (self.current.load(), Roster::of(state));
         // Retain members from the join response that this log has not reached yet.
         let ahead = known.members.iter().filter(|(node, _)| **node > new.last_node);

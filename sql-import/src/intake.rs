@@ -42,15 +42,6 @@ pub struct Layout {
     pub hold: Option<String>,
 }
 
-/// What the cluster says before a plan is made.
-#[derive(Debug, Default)]
-pub struct ClusterFacts {
-    /// Its directories that run a login hook of SFTPGo.
-    pub login_hooks: Vec<String>,
-    /// Whether all its nodes can settle a user from SFTPGo.
-    pub settles: bool,
-}
-
 /// The error returned if no column is recognized as the user name.
 #[derive(Debug)]
 pub(crate) struct MissingUsernameColumn {

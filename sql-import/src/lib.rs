@@ -22,5 +22,5 @@ pub mod user_list;
 mod value;
 mod web_access;
 
-pub use intake::{ClusterFacts, Layout};
+pub use intake::Layout;
 pub use unused::values::ColumnValues;

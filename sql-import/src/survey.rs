@@ -22,7 +22,7 @@ use self::spool::Spool;
 use crate::catalog::Kind;
 use crate::row::{Outcome, Row, User};
 use crate::value::number::UNIT_HINT;
-use crate::{ClusterFacts, Layout, web_access};
+use crate::{Layout, web_access};
 
 /// The maximum number of rows in an import source. A node could not hold this many users in memory anyway.
 const MAX_ROWS: u64 = 20_000_000;
@@ -110,12 +110,14 @@ impl Survey {
 
     /// Ends the collection of rows. Returns the index of their user names and homes, and the rows themselves in their
     /// original order. The folders in the layout's catalog get their quotas and places.
+    ///
+    /// `login_hooks` names the cluster's directories that run a login hook of SFTPGo.
     pub fn finish(
         self,
         layout: &mut Layout,
-        cluster: &ClusterFacts,
+        login_hooks: &[String],
     ) -> Result<(RowIndex, impl Iterator<Item = Result<Row>> + use<>)> {
-        let Survey { spool, mut index, .. } = self.resolved(layout, cluster)?;
+        let Survey { spool, mut index, .. } = self.resolved(layout, login_hooks)?;
         index.names.sort_unstable();
         index.homes.sort_unstable();
         index.doubtful_quota = layout.doubtful_quota;
@@ -125,7 +127,7 @@ impl Survey {
     }
 
     /// Surveys the rows again with the homes that their groups give them. A dump has its groups after its users.
-    fn resolved(mut self, layout: &mut Layout, cluster: &ClusterFacts) -> Result<Survey> {
+    fn resolved(mut self, layout: &mut Layout, login_hooks: &[String]) -> Result<Survey> {
         let Some(catalog) = &mut layout.catalog else {
             ensure!(!layout.mapping.web_access, "--web-access is only for SFTPGo's users");
             return Ok(self);
@@ -137,13 +139,13 @@ impl Survey {
             layout.notes.push(note);
             layout.notes.push(RENAME_NOTE.into());
         }
-        let mut installation = catalog.fit_groups(&layout.mapping, cluster);
+        let mut installation = catalog.fit_groups(&layout.mapping, login_hooks);
         if self.has_references || installation.concerns_every_user() || !portal.is_empty() {
             let again = Survey::new(&self.folder, self.default_parent.clone())?;
             for row in std::mem::replace(&mut self, again).spool.into_rows()? {
                 let mut row = row?;
                 web_access::grant(&mut row, &portal)?;
-                catalog.fit_row(&mut installation, &mut row, cluster);
+                catalog.fit_row(&mut installation, &mut row);
                 self.take(row)?;
             }
         }

@@ -259,7 +259,7 @@ if (!IS_FIREFOX) {
     });
   }
 
-  test("an upload waits for a worker's script that an older node lacks", async (t) => {
+  test("an upload waits for a worker's script that fails to load at first", async (t) => {
     const page = await newTab(t);
     await enter(page, "early");
     await page.context().route(/hash\.js/, (route) => route.fulfill({ status: 404 }), { times: 1 });

@@ -7,7 +7,6 @@ use flotilla_archive::{ChainedEvent, History, Search};
 use flotilla_cluster::{Cluster, LocalCluster};
 use flotilla_model::Command;
 use flotilla_model::command::Note;
-use flotilla_model::level::FEATURE_LEVEL;
 
 use super::file::{Manifest, Reader, Writer};
 use super::history::{Coverage, HistoryReader, encode};
@@ -129,7 +128,6 @@ fn only_a_backup_with_history_has_the_new_format_and_its_history_cannot_be_cut_o
 #[tokio::test]
 async fn a_history_must_lead_to_the_saved_state_and_its_gaps_are_named() {
     let cluster = LocalCluster::start();
-    cluster.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.unwrap();
     for records in 0..5 {
         cluster.apply(Command::Note(Note::DumpLoaded { records })).reply.unwrap();
     }

@@ -56,7 +56,7 @@ impl Credentials for GrpcAdapter {
         bindings.truncate(size);
 
         let last = if has_more { bindings.last() } else { None };
-        let next_page_token = last.map(|last| page_token(&state, BINDINGS, &last.username)).unwrap_or_default();
+        let next_page_token = last.map(|last| page_token(BINDINGS, &last.username)).unwrap_or_default();
         let log_index = state.applied_index();
         Ok(answer(log_index, v1::ListBindingsResponse { bindings, next_page_token, log_index }))
     }

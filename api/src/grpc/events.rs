@@ -18,7 +18,7 @@ use crate::service::activity::events::{
 
 /// The size of the largest message that gRPC clients accept by default.
 const MAX_CLIENT_BYTES: usize = 4 << 20;
-/// The length of a truncated value in versions before feature level `FULL_HISTORY`.
+/// The length of the longest value that counts as short.
 const SHORT_VALUE_BYTES: usize = 515;
 const TOTALS_PER_MESSAGE: usize = 1_000;
 
@@ -143,7 +143,7 @@ impl Events for GrpcAdapter {
 
 /// Returns whether a page must be refused for its size. A client's own error could pass for `EVENTS_COMPACTED`.
 ///
-/// A page that released versions sent too, without long values or proofs, is left to the client's limit.
+/// A page without long values or proofs is left to the client's limit.
 fn is_too_large(page: &v1::ListEventsResponse) -> bool {
     let is_long = |change: &v1::FieldChange| change.before.len().max(change.after.len()) > SHORT_VALUE_BYTES;
     page.events.iter().any(|event| !event.proof.is_empty() || event.changes.iter().any(is_long))

@@ -4,9 +4,6 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::RunStep;
-use flotilla_model::level::{
-    ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS, REMOVES_LIST_ENTRIES, SEPARATE_SOURCES, SINGLE_OWNERS,
-};
 use flotilla_model::{Name, Origin, Phase, Source, State, User, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
@@ -51,28 +48,27 @@ impl Imports for GrpcAdapter {
         // A directory with the source's name looks up its new rows.
         let login_hooks =
             Vec::from_iter(self.importer().login_hooks().into_iter().filter(|name| name != source.as_str()));
-        let merges = state.feature_level() >= MERGES_IMPORTS;
-        let revokes_rights = state.feature_level() >= IMPORT_REVOCATIONS;
         let source_columns = state.source_columns(&source).map(|row| row.columns.clone()).unwrap_or_default();
         let owns_users = state.owns_users(&source);
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
-        let (takes_records, log_index) = (state.feature_level() >= ACCOUNTS, state.applied_index());
+        let log_index = state.applied_index();
         Ok(answer(
             log_index,
             v1::PreparePlanResponse {
                 base,
                 default_parent,
-                takes_records,
                 log_index,
-                merges,
-                revokes_rights,
                 login_hooks,
                 source_columns,
-                removes_entries: state.feature_level() >= REMOVES_LIST_ENTRIES,
-                holds_directories: state.feature_level() >= SEPARATE_SOURCES,
-                allows_owners: state.feature_level() >= SINGLE_OWNERS,
                 owns_users,
+                // The command line of 0.5.0 leaves out each part of an import that is not confirmed here.
+                takes_records: true,
+                merges: true,
+                revokes_rights: true,
+                removes_entries: true,
+                holds_directories: true,
+                allows_owners: true,
             },
         ))
     }
@@ -100,8 +96,7 @@ impl Imports for GrpcAdapter {
         }
         let after = page_after(LIST, &request.get_ref().page_token, name::username)?;
         let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(PAGE).map(AsRef::as_ref).collect();
-        let next_page_token =
-            page.get(PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
+        let next_page_token = page.get(PAGE - 1).map(|last| page_token(LIST, &last.username)).unwrap_or_default();
         let imported = users_of(&state, &source, &page);
         if request.get_ref().edits {
             let looked_up = ownership::looked_up(&state, &source).take(if after.is_none() { PAGE } else { 0 });
@@ -137,7 +132,7 @@ impl Imports for GrpcAdapter {
         let after = page_after(LIST, &request.page_token, name::username)?;
         let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(HANDOVER_PAGE).map(AsRef::as_ref).collect();
         let next_page_token =
-            page.get(HANDOVER_PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
+            page.get(HANDOVER_PAGE - 1).map(|last| page_token(LIST, &last.username)).unwrap_or_default();
 
         let users = users_of(&state, &source, &page).map(AsRef::as_ref).collect();
         let memberships = self.importer().hand_over_groups(&caller, &state, &source, users, request.apply).await?;
@@ -241,7 +236,7 @@ fn page_of_records(state: &State, source: &Name, token: &str) -> Result<v1::List
     let page = Vec::from_iter(state.record_origins_after(after).take(PAGE));
 
     let records = page.iter().filter_map(|origin| listing::record(state, source, &origin.key)).collect();
-    let next = page.get(PAGE - 1).map(|last| page_token(state, RECORD_LIST, listing::key_text(&last.key)));
+    let next = page.get(PAGE - 1).map(|last| page_token(RECORD_LIST, listing::key_text(&last.key)));
     Ok(v1::ListImportedResponse { next_page_token: next.unwrap_or_default(), records, ..Default::default() })
 }
 

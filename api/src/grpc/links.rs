@@ -37,7 +37,7 @@ impl Links for GrpcAdapter {
         let has_more = links.len() > size;
         links.truncate(size);
         let last = links.last().filter(|_| has_more).map(|last| format!("{}/{}", last.username, last.id));
-        let next_page_token = last.map(|key| page_token(&state, LIST, key)).unwrap_or_default();
+        let next_page_token = last.map(|key| page_token(LIST, key)).unwrap_or_default();
 
         let log_index = state.applied_index();
         Ok(answer(log_index, v1::ListLinksResponse { links, log_index, next_page_token }))

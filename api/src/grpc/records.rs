@@ -3,7 +3,7 @@
 mod fields;
 
 use flotilla_auth::name;
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Record, RoleSpec, Spec, State};
+use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Record, RoleSpec, Spec};
 use flotilla_proto::admin::v1;
 
 use tonic::{Request, Response, Status};
@@ -14,14 +14,13 @@ use crate::error::ApiError;
 
 /// Truncates `rows` to one page and returns it with the next page's token, which is empty on the last page.
 fn cut<S: Spec>(
-    state: &State,
     list: &str,
     mut rows: Vec<std::sync::Arc<Record<S>>>,
     size: usize,
 ) -> (Vec<std::sync::Arc<Record<S>>>, String) {
     let more = rows.len() > size;
     rows.truncate(size);
-    let next = rows.last().filter(|_| more).map(|row| page_token(state, list, &row.name)).unwrap_or_default();
+    let next = rows.last().filter(|_| more).map(|row| page_token(list, &row.name)).unwrap_or_default();
     (rows, next)
 }
 
@@ -75,7 +74,7 @@ macro_rules! records {
                 let stale = is_stale(page.consistency)?;
                 let (state, rows) =
                     self.service.records_after::<$spec>(&caller, after.as_ref(), size + 1, stale).await?;
-                let (rows, next_page_token) = cut(&state, list, rows, size);
+                let (rows, next_page_token) = cut(list, rows, size);
                 let log_index = state.applied_index();
                 let $list_field = rows.iter().map(|row| self.$shown(&caller, &state, row)).collect();
                 Ok(answer(log_index, v1::$list_response { $list_field, next_page_token, log_index }))
@@ -162,7 +161,7 @@ records!(
         let page = request.into_inner().page.unwrap_or_default();
         let (after, size) = (page_after("overlaps", &page.token, name::username)?, page_size(page.size)?);
         let (state, found, last) = self.service.overlaps(&caller, after, size, is_stale(page.consistency)?).await?;
-        let next_page_token = last.map(|last| page_token(&state, "overlaps", &last)).unwrap_or_default();
+        let next_page_token = last.map(|last| page_token("overlaps", &last)).unwrap_or_default();
         let (overlaps, log_index) = (found.into_iter().map(fields::overlap).collect(), state.applied_index());
         Ok(answer(log_index, v1::ListOverlapsResponse { overlaps, next_page_token, log_index }))
     }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use flotilla_model::{RequestId, State};
+use flotilla_model::RequestId;
 use flotilla_proto::admin::v1;
 use tonic::{Request, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt};
@@ -52,14 +52,10 @@ pub(super) async fn map_tonic_errors(response: http::Response<axum::body::Body>)
     Status::from(error).into_http()
 }
 
-/// The cluster feature level from which page tokens start with their list's name, as in `users:ann`. Older nodes do not
-/// accept that form.
-const LISTS_IN_TOKENS: u32 = 3;
-
 /// Returns the token that requests the page after the row with the key `last`. It holds the key, not an offset, so no
 /// row is missed or repeated when the list changes.
-pub(super) fn page_token(state: &State, list: &str, last: impl std::fmt::Display) -> String {
-    if state.feature_level() >= LISTS_IN_TOKENS { format!("{list}:{last}") } else { last.to_string() }
+pub(super) fn page_token(list: &str, last: impl std::fmt::Display) -> String {
+    format!("{list}:{last}")
 }
 
 /// Parses a page token into the key after which the page begins. `read` parses a key of this list.
@@ -70,8 +66,7 @@ pub(super) fn page_after<T, E>(
 ) -> Result<Option<T>, ApiError> {
     let last = match token.split_once(':') {
         None if token.is_empty() => return Ok(None),
-        // Tokens of earlier versions do not name their list.
-        None => token,
+        None => return Err(ApiError::field("page_token", "not a valid page token")),
         Some((of, last)) if of == list => last,
         Some((of, _)) => {
             return Err(ApiError::field("page_token", format_args!("it belongs to a list of {of}, not of {list}")));

@@ -46,7 +46,7 @@ impl Sessions for GrpcAdapter {
         };
         let (last, log_index) = (page.last().filter(|_| more), state.applied_index());
         let message = v1::ListSessionsResponse {
-            next_page_token: last.map(|session| page_token(&state, LIST, session.id)).unwrap_or_default(),
+            next_page_token: last.map(|session| page_token(LIST, session.id)).unwrap_or_default(),
             sessions: page.iter().map(shown).collect(),
             log_index,
         };
@@ -62,7 +62,7 @@ impl Sessions for GrpcAdapter {
         let (after, limit) = (page_after(CLIENTS, &token, flotilla_auth::name::username)?, page_size(size)?);
         let page = self.service.list_ssh_clients(&caller, ClientSearch { username, uses, after, limit }).await?;
         let log_index = page.state.applied_index();
-        let next_page_token = page.next.map(|last| page_token(&page.state, CLIENTS, last)).unwrap_or_default();
+        let next_page_token = page.next.map(|last| page_token(CLIENTS, last)).unwrap_or_default();
         let clients = page.clients;
         Ok(answer(
             log_index,

@@ -87,7 +87,7 @@ impl Tokens for GrpcAdapter {
         let more = keys.len() > size;
         let api_keys: Vec<_> = keys.into_iter().take(size).map(key_message).collect();
         let last = api_keys.last().filter(|_| more);
-        let next_page_token = last.map(|key| page_token(&state, LIST, &key.id)).unwrap_or_default();
+        let next_page_token = last.map(|key| page_token(LIST, &key.id)).unwrap_or_default();
         let log_index = state.applied_index();
         Ok(answer(log_index, v1::ListApiKeysResponse { api_keys, next_page_token, log_index }))
     }

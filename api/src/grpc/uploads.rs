@@ -25,7 +25,7 @@ impl Uploads for GrpcAdapter {
         let has_more = uploads.len() > size;
         uploads.truncate(size);
         let last = uploads.last().filter(|_| has_more).map(|last| format!("{}/{}", last.username, last.id));
-        let next_page_token = last.map(|key| page_token(&state, LIST, key)).unwrap_or_default();
+        let next_page_token = last.map(|key| page_token(LIST, key)).unwrap_or_default();
         let log_index = state.applied_index();
         Ok(answer(log_index, v1::ListUploadsResponse { uploads, next_page_token, log_index }))
     }

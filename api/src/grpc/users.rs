@@ -69,7 +69,7 @@ impl Users for GrpcAdapter {
         let last = users.last().filter(|_| more);
         let log_index = state.applied_index();
         let page = v1::ListUsersResponse {
-            next_page_token: last.map(|user| page_token(&state, LIST, &user.username)).unwrap_or_default(),
+            next_page_token: last.map(|user| page_token(LIST, &user.username)).unwrap_or_default(),
             users: users.iter().map(|user| self.user_message(&state, user)).collect(),
             log_index,
         };

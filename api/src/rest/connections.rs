@@ -36,10 +36,10 @@ pub(super) struct ConnectionShown {
     last_activity: u64,
     current_time: u64,
     protocol: String,
-    /// Whether an FTP session's control connection uses TLS. Omitted for other protocols, and below feature level 11.
+    /// Whether an FTP session's control connection uses TLS. Omitted for other protocols.
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<bool>,
-    /// Omitted for other protocols, and below feature level 12.
+    /// Omitted for other protocols.
     #[serde(skip_serializing_if = "Option::is_none")]
     ssh: Option<v1::SshHandshake>,
     login_method: String,

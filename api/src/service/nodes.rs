@@ -2,6 +2,7 @@
 
 pub mod backups;
 pub mod cluster;
+mod floor;
 pub(super) mod host_keys;
 pub mod join_settings;
 pub mod membership;

@@ -22,7 +22,6 @@ mod verdicts;
 use std::sync::Arc;
 
 use flotilla_model::command::{ImportedUser, UserSecrets};
-use flotilla_model::level::{ACCOUNTS, IMPORTS};
 use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
 pub use self::fields::check_fields;
@@ -59,7 +58,6 @@ impl<'a> Importer<'a> {
     /// authenticating the request already waited for a read barrier.
     pub fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
         caller.authorize(Verb::Import)?;
-        self.service.require_feature_level(IMPORTS, "an import")?;
         Ok(self.service.local_state())
     }
 
@@ -76,9 +74,6 @@ impl<'a> Importer<'a> {
         let made = self.service.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
         let (mut spec, secrets) =
             (made.record, UserSecrets { filesystem: made.sealed, totp: self.imported_totp(&username, &totp)? });
-        if !spec.rules.is_empty() || spec.home.is_on_own_store() || secrets != *UserSecrets::NONE {
-            self.service.require_feature_level(ACCOUNTS, "an import of rules, stores or one-time codes")?;
-        }
         let password = if self.drop_unused_password(&mut spec) { None } else { mark(username.as_str()) };
         Ok((ImportedUser { password, username, spec }, secrets))
     }

@@ -6,9 +6,8 @@ mod archive;
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster as _;
-use flotilla_model::command::{Note, PutToken, RegisterNode};
-use flotilla_model::level::FEATURE_LEVEL;
-use flotilla_model::{Command, NodeId, registered_as};
+use flotilla_model::command::{Note, PutToken};
+use flotilla_model::{Command, NodeId};
 use flotilla_proto::admin::v1;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
@@ -219,23 +218,6 @@ async fn sessions_are_watched_from_a_complete_view_on() {
     assert!(!ended.ended.contains(&other.to_string()), "only those asked for");
 }
 
-/// Starts a server and waits until it enables the newest feature level. From then on, it retains administrative changes
-/// separately from other events.
-async fn that_keeps_changes() -> Server {
-    let server = Server::without_tokens(([127, 0, 0, 1], 0).into(), None).await;
-    server.give_tokens();
-    let mut applied = server.cluster.applied();
-    let node = server.cluster.state().node(NodeId(1)).expect("a node").clone();
-    let (start, replaces, version) = (node.start + 1, node.last_epoch, registered_as("1.2.3"));
-    let register = RegisterNode { store: 1, nonce: 1, node: node.id, start, replaces, version };
-    server.cluster.local.apply(Command::RegisterNode(register)).reply.expect("registered");
-    let level = || server.cluster.state().settings().map_or(0, |settings| settings.feature_level);
-    while level() < FEATURE_LEVEL {
-        applied.changed().await.expect("the cluster lives");
-    }
-    server
-}
-
 /// Re-registers the node until the resulting events have pushed all earlier ones out of the bounded history. The
 /// separate list of administrative changes is unaffected.
 fn crowd_out(server: &Server) {
@@ -250,7 +232,7 @@ fn crowd_out(server: &Server) {
 
 #[tokio::test]
 async fn changes_are_read_alone_from_any_point_after_the_window_has_gone_on() {
-    let server = that_keeps_changes().await;
+    let server = Server::start().await;
     server.add("alice").await;
     server.add("bob").await;
     crowd_out(&server);
@@ -284,7 +266,7 @@ async fn changes_are_read_alone_from_any_point_after_the_window_has_gone_on() {
 #[tokio::test]
 async fn the_log_names_each_change_once_and_refused_logins_and_keys_that_outlive_a_password() {
     let mut lines = Lines::from_now();
-    let server = that_keeps_changes().await;
+    let server = Server::start().await;
     server.add("alice").await;
     let body = json!({"permissions": {"/": ["list"]}, "password": "new secret", "max_sessions": 3});
     assert_eq!(server.send(Method::PUT, "/users/alice", &body).await.status, StatusCode::OK);

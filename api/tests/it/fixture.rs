@@ -7,7 +7,6 @@ use flotilla_api::{ApiServer, Config, HostKeyView, Readiness, Service, Tls, Vaul
 use flotilla_archive::Archive;
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::{CloseSession, PutSecret, PutToken, ResealSecrets};
-use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, SessionId, StorageName};
 use flotilla_proto::admin::v1;
 use metrics_exporter_prometheus::PrometheusBuilder;
@@ -132,7 +131,6 @@ impl Server {
     }
 
     fn prepared(self) -> Server {
-        self.cluster.local.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.expect("the level of today");
         self.give_tokens();
         self
     }

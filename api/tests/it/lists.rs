@@ -2,8 +2,6 @@
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
-use flotilla_model::Command;
-use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 use tonic::Code;
@@ -62,10 +60,8 @@ async fn pages_behind_a_name_miss_nothing_when_rows_before_it_go() {
 }
 
 #[tokio::test]
-async fn a_page_token_says_of_which_list_it_is_and_an_earlier_one_is_taken() {
+async fn a_page_token_says_of_which_list_it_is() {
     let server = Server::start().await;
-    // Only once all nodes know such tokens.
-    let _ = server.cluster.local.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL));
     for name in ["a", "b", "c"] {
         server.add(name).await;
         assert_eq!(server.send(Method::POST, "/groups", &json!({"name": name})).await.status, StatusCode::CREATED);
@@ -82,7 +78,6 @@ async fn a_page_token_says_of_which_list_it_is_and_an_earlier_one_is_taken() {
         (Code::InvalidArgument, "page_token: it belongs to a list of groups, not of users")
     );
     let first = users("").await.expect("a page");
-    for token in [first.next_page_token.as_str(), "a"] {
-        assert_eq!(users(token).await.expect("a page").users[0].username, "b", "{token}");
-    }
+    assert_eq!(users(&first.next_page_token).await.expect("a page").users[0].username, "b");
+    assert_eq!(users("a").await.expect_err("of no list").code(), Code::InvalidArgument);
 }

@@ -28,7 +28,14 @@ fn join(server: &Server, node: u64) {
     let (node, store, replaces) = (NodeId(node), node.into(), Epoch(0));
     apply(
         server,
-        Command::RegisterNode(RegisterNode { store, nonce: 1, node, start: 1, replaces, version: "v".into() }),
+        Command::RegisterNode(RegisterNode {
+            store,
+            nonce: 1,
+            node,
+            start: 1,
+            replaces,
+            version: flotilla_model::registered_as("test"),
+        }),
     );
 }
 

@@ -1,8 +1,6 @@
-//! Tests that clients, dumps and nodes which know no rules neither erase nor activate any.
+//! Tests that clients and dumps which know no rules neither erase nor activate any.
 
 use axum::http::Method;
-use flotilla_model::Command;
-use flotilla_model::level::ACCOUNTS;
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
@@ -47,31 +45,6 @@ async fn an_older_grpc_client_erases_no_rule_and_no_option_of_a_mount() {
 
     assert_eq!(read().await, before);
     assert_eq!(before.1["virtual_folders"][0]["read_only"], true);
-}
-
-#[tokio::test]
-async fn beside_older_nodes_stored_settings_can_be_sent_back_and_new_ones_wait() {
-    let server = Server::without_tokens(([127, 0, 0, 1], 0).into(), None).await;
-    server.cluster.local.apply(Command::RaiseFeatureLevel(ACCOUNTS - 1)).reply.expect("the level");
-    server.give_tokens();
-    let group = json!({"name": "g", "user_settings": {"max_sessions": 2, "home_dir": "/elsewhere"}});
-    let dump = json!({"groups": [group], "folders": [{"name": "f", "mapped_path": "/srv/files/f"}]});
-    let loaded = accepted(&server, Method::POST, "/loaddata", dump).await;
-    assert_eq!(loaded["without_effect"], json!(["group g: user_settings.home_dir, user_settings.max_sessions"]));
-    server.add("ann").await;
-    for path in ["/groups/g", "/folders/f", "/users/ann"] {
-        accepted(&server, Method::PUT, path, server.get(path).await.json()).await;
-    }
-    accepted(&server, Method::PUT, "/users/ann", json!({"permissions": {"/": ["list"]}})).await;
-    let new = [
-        ("/groups/g", json!({"user_settings": {"max_sessions": 3}})),
-        ("/folders/f", json!({"quota_size": 3})),
-        ("/users/ann", json!({"permissions": {"/": ["*"]}, "total_data_transfer": 3})),
-    ];
-    for (path, body) in new {
-        let refused = server.send(Method::PUT, path, &body).await;
-        assert!(refused.text.contains("finish the upgrade"), "{path}: {}", refused.text);
-    }
 }
 
 #[tokio::test]

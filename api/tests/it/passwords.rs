@@ -6,7 +6,6 @@ use base64::Engine;
 use flotilla_auth::stored::{PasswordForm, canonical, read};
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::UpdateUser;
-use flotilla_model::level::DES_HASHES;
 use flotilla_model::{AdminSpec, Command, Name, Refusal, UserPatch, Username};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
@@ -100,20 +99,6 @@ async fn the_text_of_a_hash_is_no_password_by_any_way() {
         }
     }
     assert_eq!(kept, 43 * 4, "as they are and with a line end, of a user and an admin");
-}
-
-#[tokio::test]
-async fn a_des_hash_waits_until_all_nodes_verify_it() {
-    let server = Server::without_tokens(([127, 0, 0, 1], 0).into(), None).await;
-    server.cluster.local.apply(Command::RaiseFeatureLevel(DES_HASHES - 1)).reply.expect("the level");
-    server.give_tokens();
-    let ann = json!({"username": "ann", "password": "{CRYPT}tIPfkZoSFpA/w", "permissions": {"/": ["*"]}});
-
-    let early = server.send(Method::POST, "/users", &ann).await;
-    assert!(!early.status.is_success() && early.text.contains("a DES password hash"), "{}", early.text);
-
-    server.cluster.local.apply(Command::RaiseFeatureLevel(DES_HASHES)).reply.expect("the level");
-    assert_eq!(server.send(Method::POST, "/users", &ann).await.status, StatusCode::CREATED);
 }
 
 #[tokio::test]

@@ -142,7 +142,7 @@ async fn the_cluster_has_the_shape_of_the_design() {
         "has_quorum": true, "notes": [], "feature_level": flotilla_model::level::FEATURE_LEVEL,
         "nodes": [{
             "id": 1, "name": "node1", "role": "leader", "state": "alive", "address": "127.0.0.1:7982",
-            "applied_index": index, "answers": true, "presumed_down": false, "feature_level": 1,
+            "applied_index": index, "answers": true, "presumed_down": false, "feature_level": flotilla_model::level::FEATURE_LEVEL,
         }],
     });
     assert_eq!(shown, expected);

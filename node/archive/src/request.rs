@@ -4,7 +4,6 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use flotilla_cluster::Cluster;
-use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{NodeId, codec};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -97,12 +96,11 @@ pub(crate) async fn ask_peer(
 /// Returns the runs of the live peers that have an archive, and whether all of them answered.
 pub(crate) async fn peer_runs(cluster: &dyn Cluster, timeout: Duration) -> (Vec<(NodeId, Run)>, bool) {
     let state = cluster.state();
-    let asked =
-        state.nodes().filter(|node| node.alive && node.id != cluster.node()).map(|node| (node.id, node.known_level()));
-    let asked = Vec::from_iter(asked).into_iter().map(|(node, level)| async move {
+    let asked = state.nodes().filter(|node| node.alive && node.id != cluster.node()).map(|node| node.id);
+    let asked = Vec::from_iter(asked).into_iter().map(|node| async move {
         match ask_peer(cluster, node, &Request::Runs, timeout).await {
             Some(Answer::Runs(runs)) => Some(Vec::from_iter(runs.into_iter().map(|run| (node, run)))),
-            _ => (level < FULL_HISTORY).then(Vec::new),
+            _ => None,
         }
     });
     let answers = join_all(asked).await;

@@ -1,7 +1,7 @@
 //! Converts the hashes of Spring Security, Dovecot, ASP.NET Identity and Galaxy, and digests with a separate salt, to
 //! stored forms.
 //!
-//! A conversion chooses a form that older nodes verify, if there is one. It checks no cost, because `check_hash` bounds
+//! A conversion chooses a form that SFTPGo verifies too, if there is one. It checks no cost, because `check_hash` bounds
 //! the result like any other hash.
 
 use base64::Engine;
@@ -24,7 +24,7 @@ const LABELS: [(&str, &str); 12] = [
     ("LDAP", "{SHA}"),
     ("LDAP", "{SSHA}"),
 ];
-/// The stored forms that nodes verify from the level `MORE_HASHES` on.
+/// The stored forms that SFTPGo does not verify.
 const NEWER_FORMS: [&str; 4] = ["$wp$", "$salted-", "$pbkdf2-b64salt-sha1$", "$pbkdf2-b64salt-sha512$"];
 
 #[derive(Clone, Copy)]
@@ -53,7 +53,6 @@ pub fn split_scheme(text: &str) -> Option<(&str, &str)> {
     text.strip_prefix('{')?.split_once('}')
 }
 
-/// Returns whether a stored hash needs the feature level `MORE_HASHES`.
 pub fn is_newer_form(hash: &str) -> bool {
     NEWER_FORMS.iter().any(|start| hash.starts_with(start))
 }

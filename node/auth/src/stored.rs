@@ -184,7 +184,7 @@ pub fn is_known_to_sftpgo(hash: &str) -> bool {
         || ["{MD5}", "{SHA256}", "{SHA512}"].iter().any(|head| hash.strip_prefix(head).is_some_and(in_small_hex))
 }
 
-/// Returns whether this is a DES hash in its stored form, which needs the feature level `DES_HASHES`.
+/// Returns whether this is a DES hash in its stored form.
 pub fn is_des(hash: &str) -> bool {
     known(hash) == Some(HashKind::DesCrypt)
 }

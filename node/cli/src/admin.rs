@@ -15,7 +15,6 @@ use super::user::{PasswordKind, PasswordSource};
 #[derive(Subcommand, Clone, Debug)]
 pub enum AdminsCommand {
     /// Creates an admin. Prompts for a password by default.
-    #[command(alias = "create")]
     #[command(after_help = "Example:\n  flotilla admin add support --permission view_users --permission view_conns")]
     Add {
         username: String,
@@ -50,7 +49,6 @@ pub enum AdminsCommand {
         expected_revision: Option<u64>,
     },
     /// Deletes an admin with their tokens and API keys.
-    #[command(alias = "delete")]
     Remove {
         username: String,
         /// Fails unless the record still has this revision.
@@ -90,7 +88,7 @@ pub struct AdminFields {
     #[arg(long)]
     role: Option<String>,
     /// Address or network that the admin may connect from. Can be repeated. Replaces the current list. "" allows all.
-    #[arg(long = "allowed-ip", alias = "allow")]
+    #[arg(long = "allowed-ip")]
     allow_list: Vec<String>,
     /// Whether an API key that is not bound to an admin may act as this admin. With
     /// `admin.revoke_as_sftpgo`, the admin's own keys need this too.

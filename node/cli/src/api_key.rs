@@ -14,7 +14,6 @@ use super::output::{Data, Output};
 #[derive(Subcommand, Clone, Debug)]
 pub enum ApiKeyCommand {
     /// Creates a key and prints it once. Clients send it like a token, or in the header `X-SFTPGO-API-KEY`.
-    #[command(alias = "create")]
     Add {
         /// The key's id.
         id: String,
@@ -35,7 +34,6 @@ pub enum ApiKeyCommand {
     /// Lists keys without their secrets.
     List,
     /// Revokes a key: it is refused at its next call, on every node.
-    #[command(alias = "delete")]
     Remove { id: String },
 }
 

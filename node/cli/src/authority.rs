@@ -13,7 +13,6 @@ use super::secret;
 #[derive(Subcommand, Clone, Debug)]
 pub enum AuthorityCommand {
     /// Trusts an authority for all users who have --allow-certificates.
-    #[command(alias = "create")]
     Add {
         name: String,
         /// File that holds the authority's public key; - is stdin.
@@ -30,7 +29,6 @@ pub enum AuthorityCommand {
         certificates: Vec<String>,
     },
     /// Removes an authority with its revocations, and ends the sessions of its certificates.
-    #[command(alias = "delete")]
     Remove { name: String },
 }
 

@@ -45,7 +45,7 @@ pub enum BackupCommand {
         #[arg(long)]
         key_file: Option<PathBuf>,
         /// File with the cluster key. With it, the command checks that every secret opens.
-        #[arg(long, alias = "old-cluster-key-file")]
+        #[arg(long)]
         cluster_key_file: Option<PathBuf>,
     },
     /// Creates a new one-node cluster from a backup.
@@ -104,9 +104,6 @@ async fn receive(
     let Some(Part::Manifest(manifest)) = next(&mut parts).await? else {
         return Err(truncated_error());
     };
-    if with_history && !manifest.with_history {
-        return Err(CliError::other("--with-history: this node is too old to save the history: ask an upgraded one"));
-    }
     let mut writer = file::Writer::new(out, Manifest::from(&manifest), key).map_err(failed)?;
     let (mut bar, mut received) = (ProgressBar::new("backup"), 0);
     let end = loop {

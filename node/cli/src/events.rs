@@ -14,7 +14,6 @@ use std::io::Write;
 
 use clap::{Args, Subcommand};
 use flotilla_api::human::date;
-use tonic::{Code, Status};
 
 pub(super) use self::filter::{Filter, Times};
 pub(super) use self::list::{ListArgs, list};
@@ -87,20 +86,7 @@ pub(super) async fn run(arguments: EventsArgs, globals: &Globals, out: &mut impl
             reports::file(&client.await?, user, path, until, stale).await
         }
         Some(EventsCommand::Totals { user, times, stale }) => reports::totals(&client.await?, user, times, stale).await,
-        Some(EventsCommand::Export { filter, format }) => {
-            let client = client.await?;
-            list::require_known(&client, &filter).await?;
-            reports::export(&client, &filter, format, out).await
-        }
+        Some(EventsCommand::Export { filter, format }) => reports::export(&client.await?, &filter, format, out).await,
         Some(EventsCommand::Verify(arguments)) => verify::run(&arguments, globals, out).await,
     }
-}
-
-/// Converts the error of a call that older nodes do not have.
-pub(super) fn new_call_error(status: Status) -> CliError {
-    if status.code() == Code::Unimplemented { old_node_error() } else { status.into() }
-}
-
-fn old_node_error() -> CliError {
-    CliError::other("this node is too old for this search of the history: ask an upgraded one")
 }

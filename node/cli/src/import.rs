@@ -63,7 +63,6 @@ pub enum ImportCommand {
     /// Plans an import from a folder with a file of keys, or a home with .ssh/authorized_keys, for each user.
     Keys(FileSourceArgs),
     /// Plans an import from a Tahoe-LAFS account file.
-    #[command(alias = "tahoe")]
     Accounts {
         /// The URL of a Tahoe-LAFS gateway. Each user's root capability then becomes its home.
         #[arg(long, value_name = "URL")]

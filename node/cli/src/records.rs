@@ -49,7 +49,6 @@ macro_rules! noun {
         #[derive(Subcommand, Clone, Debug)]
         pub enum $command {
             /// Creates a record.
-            #[command(alias = "create")]
             Add {
                 name: String,
                 #[command(flatten)]
@@ -69,7 +68,6 @@ macro_rules! noun {
                 expected_revision: Option<u64>,
             },
             /// Deletes a record, unless another record refers to it.
-            #[command(alias = "delete")]
             Remove {
                 name: String,
                 /// Fails unless the record still has this revision.

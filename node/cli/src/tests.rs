@@ -10,7 +10,6 @@ use clap::Parser;
 use flotilla_api::{ApiServer, Config, Readiness, Service};
 use flotilla_cluster::LocalCluster;
 use flotilla_model::command::PutToken;
-use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, StorageName};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -67,7 +66,6 @@ impl Node {
             replace: false,
         };
         cluster.apply(Command::PutToken(token)).reply.expect("the first token");
-        cluster.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.expect("today's level");
         let storages = vec![(StorageName::parse("files").expect("a name"), "/srv/files".into())];
         let service = Arc::new(Service::new(Arc::clone(&cluster) as _, storages));
         let folder = tempfile::tempdir().expect("a temporary folder");
@@ -186,7 +184,7 @@ async fn keys_are_added_and_removed_by_fingerprint() {
 async fn a_token_works_until_it_is_deleted() {
     let node = Node::start().await;
     let out = node.folder.path().join("viewer").display().to_string();
-    let create = ["token", "create", "viewer", "--permission", "view_users", "--out", &out];
+    let create = ["token", "add", "viewer", "--permission", "view_users", "--out", &out];
     node.run(&create).await.expect("made");
     let with_viewer = |words: Vec<&str>| {
         let mut line = vec!["--token-file".to_owned(), out.clone()];
@@ -201,7 +199,7 @@ async fn a_token_works_until_it_is_deleted() {
     };
     run(vec!["user", "list"]).await.expect("it may view users");
     assert_eq!(run(vec!["session", "list"]).await.expect_err("no permission").code(), 1);
-    node.run(&["token", "delete", "viewer"]).await.expect("deleted");
+    node.run(&["token", "remove", "viewer"]).await.expect("deleted");
     assert_eq!(run(vec!["user", "list"]).await.expect_err("revoked").code(), 1);
 }
 
@@ -234,8 +232,17 @@ async fn an_unreachable_node_is_skipped_for_the_next() {
 async fn an_admin_is_added_shown_changed_and_removed() {
     let node = Node::start().await;
     let password = node.file("password", "correct horse\n");
-    let add =
-        ["admin", "add", "ann", "--permission", "view_users", "--password-file", &password, "--allow", "10.0.0.0/8"];
+    let add = [
+        "admin",
+        "add",
+        "ann",
+        "--permission",
+        "view_users",
+        "--password-file",
+        &password,
+        "--allowed-ip",
+        "10.0.0.0/8",
+    ];
     let made = value(&node.run(&add).await.expect("made"));
     assert_eq!((made["has_password"].as_bool(), made["permissions"][0].as_str()), (Some(true), Some("view_users")));
     assert_eq!(node.code(&add).await, failure::CONFLICT);
@@ -337,12 +344,8 @@ async fn a_request_id_is_refused_where_a_secret_is_made() {
     let node = Node::start().await;
     let data = node.folder.path().display().to_string();
     let id = uuid::Uuid::now_v7().to_string();
-    let verbs: [&[&str]; 4] = [
-        &["token", "create", "t"],
-        &["token", "reset", "--data", &data],
-        &["api-key", "add", "k"],
-        &["cluster", "token"],
-    ];
+    let verbs: [&[&str]; 4] =
+        [&["token", "add", "t"], &["token", "reset", "--data", &data], &["api-key", "add", "k"], &["cluster", "token"]];
     for verb in verbs {
         let refused = node.run(&[verb, &["--request-id", &id]].concat()).await.expect_err("refused");
         assert_eq!(refused.code(), failure::USAGE, "{verb:?}");
@@ -447,7 +450,7 @@ async fn a_missing_https_is_named() {
 #[tokio::test]
 async fn a_token_that_may_do_everything_says_so() {
     let node = Node::start().await;
-    let made = node.run(&["token", "create", "all"]).await.expect("made");
+    let made = node.run(&["token", "add", "all"]).await.expect("made");
     assert!(made.notes.iter().any(|note| note.contains("may do everything")), "{made:?}");
     let made = node.run(&["token", "add", "some", "--permission", "view_users"]).await.expect("made");
     assert!(made.notes.iter().all(|note| !note.contains("may do everything")), "{made:?}");

@@ -18,7 +18,7 @@ use super::output::{Data, Output};
 #[derive(Subcommand, Clone, Debug)]
 pub enum TokenCommand {
     /// Creates a token and prints it once, or writes it to a file.
-    #[command(name = "add", alias = "create")]
+    #[command(name = "add")]
     Create {
         name: String,
         /// Admin permission, such as view_users. Can be repeated. Default: all ("*").
@@ -46,7 +46,7 @@ pub enum TokenCommand {
         out: Option<PathBuf>,
     },
     /// Revokes a token: it is refused at its next call, on every node.
-    #[command(name = "remove", alias = "delete")]
+    #[command(name = "remove")]
     Delete { name: String },
 }
 

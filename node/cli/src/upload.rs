@@ -16,7 +16,6 @@ pub enum UploadCommand {
         user: Option<String>,
     },
     /// Discards an interrupted upload. A scan follows, which deletes its data and frees its quota.
-    #[command(alias = "delete")]
     Remove {
         username: String,
         /// The upload's id, as shown by `list`.

@@ -29,7 +29,6 @@ use crate::confirm::confirm;
 #[derive(Subcommand, Clone, Debug)]
 pub enum UserCommand {
     /// Creates a user. Prompts for a password by default.
-    #[command(alias = "create")]
     #[command(after_help = "Examples:
   flotilla user add partner --quota-size 10GiB --max-sessions 2
   flotilla user add partner --key-file partner.pub --no-password --preset drop-box
@@ -102,7 +101,6 @@ pub enum UserCommand {
     /// Takes a user from the import that owns it, so that admins can edit it. Its row then revokes nothing.
     TakeOver { username: String },
     /// Deletes a user and ends their sessions. Their files stay.
-    #[command(alias = "delete")]
     Remove {
         username: String,
         /// Fails unless the record still has this revision.
@@ -285,7 +283,7 @@ async fn passwd(
     change.user.password_kind = kind.wire();
     let request = change.request(client);
 
-    // Nodes of all versions serve UpdateUser, so only a caller without edit_users gets the narrower call.
+    // UpdateUser can also remove a password, so only a caller without edit_users gets the narrower call.
     let answer = client.users().update_user(request.clone()).await;
     let is_forbidden = answer.as_ref().is_err_and(|status| status.code() == tonic::Code::PermissionDenied);
     if is_forbidden && let Some(password) = request.password {
@@ -296,10 +294,8 @@ async fn passwd(
             request_id: request.request_id,
             temporary: false,
         };
-        match client.users().reset_password(reset).await {
-            Err(status) if status.code() == tonic::Code::Unimplemented => {}
-            answer => return Ok(Output::changed(&outcome, client.changed(answer)?.result)),
-        }
+        let answer = client.users().reset_password(reset).await;
+        return Ok(Output::changed(&outcome, client.changed(answer)?.result));
     }
 
     let answer = client.changed(answer)?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_cluster::Cluster;
 use flotilla_model::command::BanCommand;
-use flotilla_model::{Command, CommandId, level};
+use flotilla_model::{Command, CommandId};
 
 use crate::penalties::Penalties;
 
@@ -16,9 +16,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 pub(crate) async fn run(cluster: &dyn Cluster, penalties: &Penalties) {
     loop {
         penalties.wait_for_unshared().await;
-        if cluster.state().feature_level() >= level::ACCOUNTS {
-            share(cluster, penalties).await;
-        }
+        share(cluster, penalties).await;
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -155,8 +155,7 @@ function meetLogout(item, verdict) {
     loggedOut.push(other);
   }
 
-  // During an upgrade, the page may come from an older node.
-  one(".logged-out", queue)?.removeAttribute("hidden");
+  one(".logged-out", queue).hidden = false;
 }
 
 async function repeatAfterLogin() {
@@ -196,10 +195,9 @@ function meetConflict(item, verdict) {
 }
 
 function showConflicts() {
-  // During an upgrade, the page may come from an older node.
-  const bar = queue && one(".conflicts", queue);
-  if (!bar) return;
+  if (!queue) return;
 
+  const bar = one(".conflicts", queue);
   bar.hidden = conflicts.size === 0 || conflicts.size + waiting.length < 2;
   one("small", bar).textContent = conflicts.size === 1 ? "1 file exists." : `${conflicts.size} files exist.`;
 }

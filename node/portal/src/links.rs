@@ -70,11 +70,9 @@ pub(crate) async fn create(call: &Call, holder: &Holder, new: NewLink<'_>) -> Ou
     if new.has_subfolders && kind == LinkKind::Drop {
         options.folders_left = new.max_uses.saturating_mul(FOLDERS_PER_USE);
     }
-    if call.core().has_guided_portal() {
-        options.folder = folder;
-        options.tracks_transfers = true;
-        options.is_for_any_address = holder.user.rules.admits_guests_anywhere();
-    }
+    options.folder = folder;
+    options.tracks_transfers = true;
+    options.is_for_any_address = holder.user.rules.admits_guests_anywhere();
     let restrictions = guest::restrictions(&holder.user, options.is_for_any_address);
 
     let secret = random_text(SECRET_LENGTH);

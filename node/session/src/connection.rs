@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use flotilla_cluster::login_monitor::{FTP_CLIENT, HTTP_CLIENT};
 pub use flotilla_model::Protocol;
-use flotilla_model::level::RECORDS_TLS;
-use flotilla_model::{Link, State, StoredProtocol};
+use flotilla_model::{Link, StoredProtocol};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -111,8 +110,8 @@ impl Connection {
     }
 
     /// Returns the `protocol` to store in a session or a file event.
-    pub(crate) fn stored_protocol(&self, state: &State, name: &str, is_transfer: bool) -> String {
-        let tls = self.tls(is_transfer).filter(|_| state.feature_level() >= RECORDS_TLS);
+    pub(crate) fn stored_protocol(&self, name: &str, is_transfer: bool) -> String {
+        let tls = self.tls(is_transfer);
         StoredProtocol { name, tls, link: self.link.get().map(|link| link.id()) }.to_string()
     }
 

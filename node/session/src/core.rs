@@ -15,8 +15,8 @@ use std::sync::atomic::Ordering;
 
 use flotilla_auth::Verifier;
 use flotilla_auth::decoy::Decoys;
-use flotilla_cluster::Cluster;
 use flotilla_cluster::report::{FtpPorts, HookFailure};
+use flotilla_cluster::{Cluster, floor, groups};
 use flotilla_vfs::Storage;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -74,9 +74,9 @@ impl Core {
                 Arc::clone(&registry),
                 config.time_zone.clone(),
             )),
-            tokio::spawn(Arc::clone(&storages).watch()),
+            tokio::spawn(floor::then(Arc::clone(&cluster), Arc::clone(&storages).watch())),
             tokio::spawn(Arc::clone(&monitor).run()),
-            tokio::spawn(flotilla_cluster::groups::finish_updates(Arc::clone(&cluster))),
+            tokio::spawn(floor::then(Arc::clone(&cluster), groups::finish_updates(Arc::clone(&cluster)))),
         ];
         let (open_inodes, captures, draining) = (OpenInodes::default(), Captures::default(), CancellationToken::new());
         let services = Arc::new(Services {

@@ -169,7 +169,7 @@ pub(crate) struct Inner {
 }
 
 impl Ledger {
-    /// Starts the ledger's tasks on the current runtime.
+    /// Starts the ledger's tasks on the current runtime. They wait for the cluster's floor, because they remove files.
     pub fn start(cluster: Arc<dyn Cluster>, storages: Arc<Storages>, config: LedgerConfig) -> Self {
         let inner = Arc::new(Inner {
             cluster,
@@ -188,12 +188,12 @@ impl Ledger {
             recounts: recount::Recounts::default(),
             stop: CancellationToken::new(),
         });
-        inner.runtime.spawn(watch::run(Arc::clone(&inner)));
-        inner.runtime.spawn(parts::expire(Arc::clone(&inner)));
-        inner.runtime.spawn(settle::run(Arc::clone(&inner)));
-        inner.runtime.spawn(scan::run(Arc::clone(&inner)));
-        inner.runtime.spawn(recount::run(Arc::clone(&inner)));
-        inner.runtime.spawn(recount::run_schedule(Arc::clone(&inner)));
+        inner.spawn_from_floor(watch::run);
+        inner.spawn_from_floor(parts::expire);
+        inner.spawn_from_floor(settle::run);
+        inner.spawn_from_floor(scan::run);
+        inner.spawn_from_floor(recount::run);
+        inner.spawn_from_floor(recount::run_schedule);
         Ledger { inner }
     }
 
@@ -249,6 +249,10 @@ fn wait_for_running_charge(engine: &Arc<Driver>) {
 }
 
 impl Inner {
+    fn spawn_from_floor<F: Future<Output = ()> + Send + 'static>(self: &Arc<Self>, task: fn(Arc<Inner>) -> F) {
+        self.runtime.spawn(flotilla_cluster::floor::then(Arc::clone(&self.cluster), task(Arc::clone(self))));
+    }
+
     /// Handles a change of an account. It wakes no task on a node that does not use the account.
     fn account_changed(&self, state: &State, account: AccountId) {
         let (engines, own) = (self.engines_of(account), self.cluster.node());

@@ -118,15 +118,14 @@ async fn a_cluster_key_that_no_majority_has_does_not_come_into_use() {
 async fn a_program_below_the_feature_level_hears_why_and_keeps_its_token() {
     let founder = Founder::start().await;
     let handle = &founder.authority.handle;
-    let raise = Command::RaiseFeatureLevel(FEATURE_LEVEL);
-    handle.submit(CommandId::Unnumbered, "test", raise, ADMIT_TIMEOUT).await.unwrap();
+    assert_eq!(handle.state().feature_level(), FEATURE_LEVEL, "a new cluster begins at the newest level");
     let new_key = || pki::public_key(&pki::make_key().unwrap()).unwrap();
 
-    for (program, level) in [("0.1.0", 10), ("0.2.0+level.12", 12), ("unknown", 1)] {
+    for program in ["0.1.0", "0.4.0+level.15", "unknown"] {
         let JoinResponse::Refused { why, again: false } = founder.join_as(program, SECRET, &new_key()).await else {
             panic!("{program} was not refused for good");
         };
-        assert!(why.contains(&format!("level {FEATURE_LEVEL},")) && why.contains(&format!("most {level}:")), "{why}");
+        assert!(why.contains(&format!("needs feature level {FEATURE_LEVEL},")), "{why}");
     }
 
     assert_eq!(handle.state().nodes().count(), 1);

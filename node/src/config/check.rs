@@ -242,7 +242,6 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
     }
     config.sftp.warn_of_weak_algorithms(&mut found);
     super::sign_on::warn(config, &mut found);
-    super::frozen::warn(layers, &mut found);
     found.problems.extend(misread_values(config, layers));
     if cover_all_addresses(&config.sftp.trusted_proxies) {
         let what = "every address is trusted as a proxy: any client can forge its source address";

@@ -1,7 +1,7 @@
 //! Starts a node: first shared services such as Raft, then the admin API, then the file transfer servers.
 //!
-//! The file transfer servers must wait for the SSH host keys from the Raft log. The admin API starts earlier, so that
-//! it responds during that wait.
+//! The file transfer servers must wait for the SSH host keys from the Raft log, and for the floor of feature levels.
+//! The admin API starts earlier, so that it responds during that wait.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,8 +10,10 @@ use std::time::Duration;
 use anyhow::Result;
 use flotilla_api::LOCAL_SOCKET;
 use flotilla_api::{ApiServer, JoinSettings, Service, Tls};
+use flotilla_cluster::floor;
 use flotilla_model::StorageName;
 use flotilla_ssh::SshServer;
+use futures::FutureExt;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::signal::unix::Signal;
 use tokio_util::sync::CancellationToken;
@@ -61,6 +63,9 @@ impl RunningNode {
         let (host_keys, revision) = stop.interruptible(wait_host_keys(handle, keyring, &cluster_id)).await?;
 
         let upkeep = tokio::spawn(upkeep::run(Arc::clone(vault), Arc::clone(&running), tls.clone()));
+        // The upkeep runs first, because a node with a new address or an old certificate could not register otherwise.
+        stop.interruptible(floor::reached(&**cluster).map(Ok)).await?;
+
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
         ftp::start(config, &services, &ssh, &certificates, &mut front_ends)?;
         portal::start(config, &services, &ssh, &certificates, &mut front_ends)?;

@@ -121,8 +121,6 @@ impl Listener {
             ..UserSpec::new(self.home(user, hello)?)
         };
         let create = Command::CreateUser(CreateUser { username: username.clone(), spec });
-        let level = self.cluster.state().feature_level();
-        ensure!(create.needs_level().is_none_or(|(needed, _)| needed <= level), "this name needs all nodes upgraded");
         let actor = format!("node {}", self.cluster.node());
         match self.cluster.submit(CommandId::Unnumbered, &actor, create, LOGIN_TIMEOUT).await?.reply {
             Err(refusal) if self.cluster.state().user(&username).is_none() => Err(refusal.into()),

@@ -3,6 +3,7 @@
 
 mod api_layers;
 mod layers;
+mod levels;
 mod session_layers;
 
 use std::collections::{BTreeMap, BTreeSet};

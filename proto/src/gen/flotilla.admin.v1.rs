@@ -5586,7 +5586,7 @@ pub mod automations_server {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaveBackupRequest {
-    /// Also sends the history up to the snapshot's last event. An older node ignores this, so check the manifest.
+    /// Also sends the history up to the snapshot's last event.
     #[prost(bool, tag = "1")]
     pub with_history: bool,
 }
@@ -6097,7 +6097,7 @@ pub struct ClusterStatus {
     /// Warnings for the operator, such as a missing quorum, a stale leader or an even number of voters.
     #[prost(string, repeated, tag = "8")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The cluster's feature level. It rises once all nodes support a higher one. Not set by older versions.
+    /// The cluster's feature level. It rises once all nodes support a higher one.
     #[prost(uint32, optional, tag = "9")]
     pub feature_level: ::core::option::Option<u32>,
 }
@@ -6124,14 +6124,14 @@ pub struct NodeStatus {
     pub sftp_address: ::prost::alloc::string::String,
     #[prost(string, tag = "9")]
     pub version: ::prost::alloc::string::String,
-    /// Whether the node answers the responding node. Not set by older versions.
+    /// Whether the node answers the responding node.
     #[prost(bool, optional, tag = "10")]
     pub answers: ::core::option::Option<bool>,
     /// Whether the node is "down" only because it does not answer while there is no quorum. It may still serve beyond a
     /// network partition.
     #[prost(bool, tag = "11")]
     pub presumed_down: bool,
-    /// The highest feature level that the node supports. Not set before its first start, nor by older versions.
+    /// The highest feature level that the node supports. Not set before its first start.
     #[prost(uint32, optional, tag = "12")]
     pub feature_level: ::core::option::Option<u32>,
 }
@@ -6166,7 +6166,7 @@ pub struct NodeActivity {
     pub answers: bool,
     #[prost(uint64, tag = "4")]
     pub sessions: u64,
-    /// Not set if the node is silent or runs an older version.
+    /// Not set if the node is silent or starting.
     #[prost(message, optional, tag = "5")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub report: ::core::option::Option<NodeReport>,
@@ -9358,7 +9358,7 @@ pub struct ListEventsResponse {
     /// The value of before for the next page, if newest_first and more are set.
     #[prost(uint64, tag = "8")]
     pub next_before: u64,
-    /// Whether the node knows name_part, group and with_groups. An older node ignores them.
+    /// Always true: the node knows name_part, group and with_groups.
     #[prost(bool, tag = "9")]
     pub knows_parts: bool,
 }
@@ -11983,19 +11983,19 @@ pub struct PreparePlanResponse {
     /// The parent folder of default homes, which are named after their users.
     #[prost(string, tag = "2")]
     pub default_parent: ::prost::alloc::string::String,
-    /// Whether the cluster imports records other than users.
+    /// Always true: the cluster imports records other than users.
     #[prost(bool, tag = "3")]
     pub takes_records: bool,
     /// The log index of the state that was read.
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
-    /// Whether the cluster merges rows into edited users, and takes the revocations of rows that it cannot import.
+    /// Always true: the cluster merges rows into edited users, and takes the revocations of rows that it cannot import.
     #[prost(bool, tag = "5")]
     pub merges: bool,
     /// The node's directories that are SFTPGo's login hooks, except one with the source's name.
     #[prost(string, repeated, tag = "6")]
     pub login_hooks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Whether the cluster merges edited groups, takes rights away by refused rows and records, and suspends users.
+    /// Always true: the cluster merges edited groups, takes rights away by refused rows and records, and suspends users.
     #[prost(bool, tag = "9")]
     pub revokes_rights: bool,
     /// The columns that the source's last round has read, by field.
@@ -12004,15 +12004,16 @@ pub struct PreparePlanResponse {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Whether the cluster lists a source's records, and removes address list entries.
+    /// Always true: the cluster lists a source's records, and removes address list entries.
     #[prost(bool, tag = "11")]
     pub removes_entries: bool,
-    /// Whether the cluster keeps a directory from creating users whose rows wait.
+    /// Always true: the cluster keeps a directory from creating users whose rows wait.
     #[prost(bool, tag = "12")]
     pub holds_directories: bool,
-    /// Whether a source can own its users and hand over their groups, and whether this one owns them.
+    /// Always true: a source can own its users, and hand over their groups.
     #[prost(bool, tag = "13")]
     pub allows_owners: bool,
+    /// Whether this source owns its users.
     #[prost(bool, tag = "14")]
     pub owns_users: bool,
 }
@@ -19165,10 +19166,10 @@ pub struct Session {
     /// What the session is doing. Set only by ListSessions with `with_activity`, if the session's node responds in time.
     #[prost(message, optional, tag = "10")]
     pub activity: ::core::option::Option<SessionActivity>,
-    /// Whether an FTP session's control connection uses TLS. Unset for other protocols, and below feature level 11.
+    /// Whether an FTP session's control connection uses TLS. Unset for other protocols.
     #[prost(bool, optional, tag = "11")]
     pub tls: ::core::option::Option<bool>,
-    /// Set for SSH clients, from feature level 12 on.
+    /// Set for SSH clients.
     #[prost(message, optional, tag = "12")]
     pub ssh: ::core::option::Option<SshHandshake>,
 }

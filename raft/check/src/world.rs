@@ -45,7 +45,7 @@ pub fn with_folder(quota_size: u64, found: Amount) -> Vec<Envelope> {
     let folder = Command::PutFolder(Put { name: name.clone(), expected: WriteCondition::Absent, spec });
     let inspected = AccountCommand::Inspected(RootInspection { account: ACCOUNT, found, uncounted: false });
     let mut all = cluster(2);
-    all.insert(1, unnumbered(Command::RaiseFeatureLevel(level::ACCOUNTS)));
+    all.insert(1, unnumbered(Command::RaiseFeatureLevel(level::FEATURE_LEVEL)));
     all.insert(USER_AT as usize - 1, unnumbered(folder));
     all.extend([register(1, 1, 0), register(2, 1, 0), Command::Account(inspected)].map(unnumbered));
     for (user, mut open) in [USER, "guest"].into_iter().zip(opened(0)) {

@@ -5,6 +5,7 @@
 
 mod archive;
 pub mod clock;
+pub mod floor;
 pub mod groups;
 pub mod lease;
 pub mod local;
@@ -256,8 +257,7 @@ pub trait Cluster: Send + Sync + 'static {
         Err(ManageError::Refused(format!("node {node} has no process to drain")))
     }
 
-    /// Calls [`NodeCallbacks::storages`] on any node. Returns `None` if the node times out, is unreachable or runs an
-    /// older version.
+    /// Calls [`NodeCallbacks::storages`] on any node. Returns `None` if the node times out or is unreachable.
     async fn storages(
         &self,
         _node: NodeId,
@@ -267,7 +267,7 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Queries a node's login monitor. Returns `None` if the node times out, is unreachable or runs an older version.
+    /// Queries a node's login monitor. Returns `None` if the node times out or is unreachable.
     async fn query_logins(
         &self,
         _node: NodeId,
@@ -277,14 +277,12 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Calls [`EventArchive::answer`] on any node. Returns `None` if the node times out, is unreachable or runs an
-    /// older version.
+    /// Calls [`EventArchive::answer`] on any node. Returns `None` if the node times out or is unreachable.
     async fn ask_archive(&self, _node: NodeId, _request: Vec<u8>, _deadline: std::time::Duration) -> Option<Vec<u8>> {
         None
     }
 
-    /// Calls [`NodeCallbacks::report`] on any node. Returns `None` if the node times out, is unreachable or runs an
-    /// older version.
+    /// Calls [`NodeCallbacks::report`] on any node. Returns `None` if the node times out or is unreachable.
     async fn report(
         &self,
         _node: NodeId,
@@ -299,8 +297,7 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Calls [`NodeCallbacks::last_requests`] on any node. Returns `None` if the node times out, is unreachable or runs
-    /// an older version.
+    /// Calls [`NodeCallbacks::last_requests`] on any node. Returns `None` if the node times out or is unreachable.
     async fn last_requests(&self, _node: NodeId, _deadline: std::time::Duration) -> Option<Vec<LastRequest>> {
         None
     }
@@ -309,8 +306,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// is unreachable.
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>>;
 
-    /// Calls [`NodeCallbacks::has_stalled`] on the session's node. Without an answer the client counts as stalled,
-    /// unless that node may run an older version.
+    /// Calls [`NodeCallbacks::has_stalled`] on the session's node. Without an answer the client counts as stalled.
     async fn has_stalled(&self, _session: SessionId) -> bool {
         false
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use flotilla_model::command::*;
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;
 use tokio::sync::watch;
 
@@ -34,12 +35,17 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts an initialised cluster in which node 1 is registered.
+    /// Starts an initialised cluster at the newest feature level, in which node 1 is registered.
     pub fn start() -> Arc<Self> {
         Self::start_with(Arc::new(SystemClock))
     }
 
     pub fn start_with(clock: Arc<dyn Clock>) -> Arc<Self> {
+        Self::start_at(FEATURE_LEVEL, clock)
+    }
+
+    /// Starts a cluster at a given feature level, as an upgrade from an earlier release finds it.
+    pub fn start_at(level: u32, clock: Arc<dyn Clock>) -> Arc<Self> {
         let node = NodeId(1);
         let cluster = Arc::new(LocalCluster {
             node,
@@ -52,6 +58,7 @@ impl LocalCluster {
             archive: OnceLock::new(),
         });
         cluster.apply(Command::InitCluster(InitCluster { cluster_id: "local".into() }));
+        cluster.apply(Command::RaiseFeatureLevel(level));
         cluster.apply(Command::PutNode(PutNode {
             public_key: Vec::new(),
             node,
@@ -82,7 +89,7 @@ impl LocalCluster {
             node: self.node,
             start: replaces.0 + 1,
             replaces,
-            version: "test".into(),
+            version: registered_as("test"),
         };
         let submitted = self.apply(Command::RegisterNode(command));
         let epoch = Epoch(submitted.index);

@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 
 use flotilla_model::{LogIndex, NodeId};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use crate::login_monitor::RefusedLogin;
 use crate::{ActiveTransfer, LastRequest};
@@ -30,18 +30,10 @@ pub struct NodeReport {
     pub traffic: [Vec<Interval>; 3],
     /// `None` on a node that does not serve FTP.
     pub ftp_ports: Option<FtpPorts>,
-    #[serde(deserialize_with = "empty_if_absent")]
     pub mount_flaws: Vec<MountFlaw>,
-    #[serde(deserialize_with = "empty_if_absent")]
     pub upload_problems: Vec<UploadProblem>,
     /// The peers that this node cannot reach, although they have a lease.
-    #[serde(deserialize_with = "empty_if_absent")]
     pub unreachable_peers: Vec<NodeId>,
-}
-
-/// Decodes a list before which an older node's report ends. That node ignores the list in a newer report.
-fn empty_if_absent<'de, D: Deserializer<'de>, T: Deserialize<'de>>(rest: D) -> Result<Vec<T>, D::Error> {
-    Ok(Vec::deserialize(rest).unwrap_or_default())
 }
 
 /// An option that the mount of a storage lacks. The node uses the storage all the same.

@@ -7,7 +7,6 @@ mod cost;
 mod directory;
 mod files;
 mod import;
-mod level;
 mod login;
 mod membership;
 mod moves;

@@ -1,4 +1,4 @@
-//! The table of feature levels. Each constant is the first level at which its behaviour applies.
+//! The table of feature levels. Each constant is the first level at which a rule of apply holds.
 //!
 //! Every change to apply begins at a new level. Nodes register as `VERSION+level.N`, and a logged command raises the
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
@@ -6,7 +6,11 @@
 /// The highest level that this program supports.
 pub const FEATURE_LEVEL: u32 = 16;
 
-/// The level of a new cluster.
+/// The lowest level at which a node serves, which is that of the previous release. Only this crate knows the lower
+/// levels, because it replays old logs.
+pub const FLOOR: u32 = 16;
+
+/// The level with which every log begins. A new cluster raises it by its next command.
 pub const INITIAL_LEVEL: u32 = 1;
 
 /// From this level on, removing a credential ends only the sessions that logged in with it. Two more changes end all of
@@ -23,27 +27,13 @@ pub const NOTES_RELEASES: u32 = 3;
 
 /// Users can be imported, with the password hashes, names and host keys of other servers.
 pub const IMPORTS: u32 = 4;
-/// A folder record may have no path.
-pub const BARE_FOLDERS: u32 = 4;
-/// Nodes identify a removed file on NFS by its file handle.
-pub const CREDITS_BY_HANDLE: u32 = 4;
 
-/// The log records resumable uploads and file events.
-pub const TRANSFERS: u32 = 5;
-
-/// A user may have a storage of its own.
-pub const FILESYSTEMS: u32 = 6;
-
-/// A user's files can be moved to another home.
-pub const MOVES: u32 = 7;
 /// From this level on, a manually created user that an import overwrote can be restored after any number of later
 /// imports.
 pub const KEEPS_TAKEN_OVER: u32 = 7;
 
 /// From this level on, every upload that overwrites a file is recorded in the log.
 pub const REPLACEMENTS: u32 = 8;
-/// From this level on, nodes request quota scans to find files that other programs have changed.
-pub const RECOUNTS: u32 = 8;
 /// An import that disables a user preserves its manual edits.
 pub const KEEPS_EDITS: u32 = 8;
 /// The history records restored storage markers (`Note::MarkerRestored`).
@@ -59,8 +49,6 @@ pub const ACCOUNTS: u32 = 10;
 pub const DENIALS_ONLY_CLOSE: u32 = 11;
 /// Revoking an SSH authority's own key revokes all of its certificates.
 pub const REVOKES_AUTHORITIES: u32 = 11;
-/// Apply can add a protocol to an entry of the block and safe lists.
-pub const EXTENDS_BANS: u32 = 11;
 /// From this level on, an imported user whom an admin has edited follows its source field by field, a row that cannot
 /// be imported still revokes credentials, and a source's failed round is recorded.
 pub const MERGES_IMPORTS: u32 = 11;
@@ -80,15 +68,9 @@ pub const LOST_PERIODS: u32 = 11;
 
 /// Sessions and the history record what an SSH client has negotiated, and the state lists each user's clients.
 pub const SSH_CLIENTS: u32 = 12;
-/// The cluster may have several host keys of one type. It announces the later ones.
-pub const NEXT_HOST_KEYS: u32 = 12;
-/// Users and groups have settings for the quirks of FTP clients.
-pub const FTP_QUIRKS: u32 = 12;
 /// A finished move no longer keeps its user's retention from running.
 pub const RETENTION_AFTER_MOVES: u32 = 12;
 
-/// The log holds automations, and events record the version of a file that may arrive.
-pub const AUTOMATIONS: u32 = 13;
 /// The event of a job's session has its method, which keeps it out of the totals.
 pub const JOB_METHODS: u32 = 13;
 /// The log holds the portal's rules, tickets and links, and events record checksums.
@@ -100,8 +82,6 @@ pub const BOUND_NAMES: u32 = 14;
 pub const IMPORT_REVOCATIONS: u32 = 14;
 /// The note of an upload records which file had its name (`NoteStep::WithOrigin`).
 pub const NOTE_ORIGINS: u32 = 14;
-/// Users may have wrapped and salted hashes of more kinds.
-pub const MORE_HASHES: u32 = 14;
 /// A role may let its admins grant the portal, and a tenant cannot enable a user whom an operator has disabled.
 pub const DELEGATION: u32 = 14;
 /// The time of each account's last scan is stored.
@@ -111,35 +91,16 @@ pub const LAST_SCANS: u32 = 14;
 pub const ORDERED_JOBS: u32 = 14;
 /// The state records the jumps of the leader's clock, and a login or a link from the future does not count.
 pub const CLOCK_JUMPS: u32 = 14;
-/// Links have options, end with their folders, and get uses back. Scripts' tokens count apart from browsers' logins, and
-/// an admin can demand a user's setup.
-pub const GUIDED_PORTAL: u32 = 14;
-/// The event of a download says whether it has skipped bytes, and whether it continues an earlier one.
-pub const RESUMED_DOWNLOADS: u32 = 14;
 
-/// Users and groups have an upload mode.
-pub const UPLOAD_MODES: u32 = 15;
-/// The event of a resumed upload says where it has resumed (`Detail::ResumedAt`).
-pub const RESUMED_UPLOADS: u32 = 15;
-/// Appends that write a new version of their file wait for each other (`UploadOrigin::AppendQueue`).
-pub const APPEND_QUEUES: u32 = 15;
 /// `denied_protocols` may hold `DAV`, which ends no session.
 pub const DENIED_WEBDAV: u32 = 15;
-/// Users may have DES hashes.
-pub const DES_HASHES: u32 = 15;
 /// An import removes the safe ranges that its source has deleted.
 pub const REMOVES_LIST_ENTRIES: u32 = 15;
 /// A source opens only an account that it has closed, and removes only groups that it has given. A directory creates no
 /// user whose row waits, and an import takes over the users that its directory has created.
 pub const SEPARATE_SOURCES: u32 = 15;
-/// A restored cluster removes nothing until an operator allows it, and the state has the time of the last backup.
-pub const SAFE_RESTORES: u32 = 15;
 /// The state records when a storage became another copy, and when a restore or a recovery lost the notes of uploads.
 pub const STORAGE_BREAKS: u32 = 15;
-/// All nodes report the storages that take no uploads from them.
-pub const UPLOAD_PROBLEMS: u32 = 15;
-/// A session logs that it writes to an empty file which a deadline expects.
-pub const LOGGED_PLACEHOLDERS: u32 = 15;
 /// An operator can dismiss a waiting job, and apply says when a resend or a dismissal has found nothing.
 pub const DISMISSES_WAITING_JOBS: u32 = 15;
 /// The history has the refusals and the labels of links, and the names that guests gave their files.
@@ -148,12 +109,8 @@ pub const LINK_HISTORY: u32 = 15;
 pub const DELIVERY_PLACES: u32 = 15;
 /// A job logs its file before the file gets its name at the target, and one command holds the steps of several jobs.
 pub const LOGGED_DELIVERIES: u32 = 15;
-/// The state lists what each visit has sent through a drop link, so that a repeat is not stored again.
-pub const REPEATED_DROPS: u32 = 15;
 /// The files of a guest's archive spend their uses in one entry. A link that limits downloads remembers more of them.
 pub const GUEST_ARCHIVES: u32 = 15;
-/// All nodes fill the due date into the names of a deadline.
-pub const DATED_NAMES: u32 = 15;
 
 /// A source can own its users, and a directory can check credentials without storing anything.
 pub const SINGLE_OWNERS: u32 = 16;
@@ -165,11 +122,3 @@ pub const CLEARING_RESETS: u32 = 16;
 pub const NEUTRAL_ROLES: u32 = 16;
 /// The patterns of a tenant's automations have a bound on their total size.
 pub const PATTERN_BYTES: u32 = 16;
-/// A learner can always be removed, and does not count when a voter is removed.
-pub const REMOVES_LEARNERS: u32 = 16;
-/// A node can join with the operator's join secret, in place of a token.
-pub const JOIN_SECRETS: u32 = 16;
-/// People log in through an identity provider. Tokens record their person, and users have bindings.
-pub const SIGN_ON_LOGINS: u32 = 16;
-/// A replacement's note names its draft, and has ended once that draft is the stored file (`UploadOrigin::Replacing`).
-pub const SELF_ENDING_NOTES: u32 = 16;

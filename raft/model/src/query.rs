@@ -43,6 +43,10 @@ impl State {
     pub fn feature_level(&self) -> u32 {
         self.settings.as_ref().map_or(0, |settings| settings.feature_level)
     }
+    /// Returns whether no node may serve by this state. That also holds for the empty state of a starting node.
+    pub fn is_below_floor(&self) -> bool {
+        self.feature_level() < crate::level::FLOOR
+    }
     pub fn node(&self, node: NodeId) -> Option<&Arc<Node>> {
         self.nodes.get(&node)
     }

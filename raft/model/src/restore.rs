@@ -68,7 +68,7 @@ impl State {
         });
         state.indices = Indices { sessions_by_age: Default::default(), slots: Default::default(), ..state.indices };
         // The only member runs this program, so the level can rise at once.
-        let raise = Command::RaiseFeatureLevel(level::SAFE_RESTORES);
+        let raise = Command::RaiseFeatureLevel(level::FEATURE_LEVEL);
         let note = self.settings.iter().map(|saved| Command::Note(Note::Restored { from: saved.cluster_id.clone() }));
         let envelope = |command| Envelope { id: CommandId::Unnumbered, actor: "restore".to_owned(), command };
         let commands = [raise].into_iter().chain(note).chain([Command::PutNode(first)]).map(envelope).collect();

@@ -59,7 +59,8 @@ pub async fn open(
     // Ending the stream makes openraft plan the replication again.
     let us = Arc::clone(&peers);
     let mut requests = requests.take_while(move |request| {
-        std::future::ready(us.us().exclusion.check().is_ok() && us.us().log.may_send(request))
+        let us = us.us();
+        std::future::ready(us.exclusion.check().is_ok() && us.check_release(node).is_ok() && us.log.may_send(request))
     });
     let Some(first) = requests.next().await else { return Ok(Box::pin(futures::stream::empty())) };
     let requests = futures::stream::once(std::future::ready(first)).chain(requests);

@@ -32,32 +32,11 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_cluster::report::{MountFlaw, NodeReport};
     use openraft::raft::AppendEntriesRequest;
     use openraft::vote::leader_id_std::CommittedLeaderId;
 
     use super::*;
-    use crate::net::messages::ManageResponse;
     use crate::types::{LogId, Payload, RaftEntry, TypeConfig, Vote};
-
-    #[test]
-    fn reports_pass_between_nodes_with_and_without_mount_flaws() {
-        let answer = |mount_flaws| {
-            ManageResponse::Report(Some(Box::new(NodeReport { at: 7, mount_flaws, ..NodeReport::default() })))
-        };
-        let flawed = answer(vec![MountFlaw { storage: "s".into(), option: "o".into(), harm: "h".into() }]);
-        // A report of 0.2.0 has 19 values after its time.
-        let released = [&[VERSION, 10, 1, 7][..], &[0; 19]].concat();
-
-        assert_eq!(decode::<ManageResponse>(&released).unwrap(), answer(Vec::new()));
-        assert_eq!(decode::<[u8; 22]>(&encode(&flawed)).unwrap(), released[1..]);
-        assert_eq!(decode::<ManageResponse>(&encode(&flawed)).unwrap(), flawed);
-
-        // A report of 0.3.0 ends after its flaws.
-        let with_flaws = [&released[..], &[1, 1, b's', 1, b'o', 1, b'h']].concat();
-        assert_eq!(decode::<ManageResponse>(&with_flaws).unwrap(), flawed);
-        assert!(encode(&flawed).starts_with(&with_flaws));
-    }
 
     /// openraft's requests are sent in its own serde layout. A release that changes the layout needs a new `VERSION`.
     #[test]

@@ -1,7 +1,7 @@
 //! The hello, a handshake that both sides send on every connection before any Raft message.
 //!
 //! Each side sends its node id, its data folder's id and starts, and its last log index. The receiver refuses the peer,
-//! with a reason, if it is no member, or if `memory.rs` finds that it is a copy.
+//! with a reason, if it is no member, if `memory.rs` finds that it is a copy, or if its release is too old.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -39,7 +39,8 @@ pub struct Hello {
     pub last_index: u64,
     /// Proof of membership, for peers that do not know this node yet.
     pub voucher: Option<Voucher>,
-    /// The sender's [`Lineage::earlier`]. Releases up to 0.2.0 neither send nor read the fields from here on.
+    /// The sender's [`Lineage::earlier`]. Releases up to 0.2.0 end their hello before this field. It must be read all
+    /// the same, or such a member would not learn why it is refused.
     #[serde(deserialize_with = "appended")]
     pub earlier_starts: BTreeMap<u64, u128>,
     /// Whether a peer has refused the sender's data folder for good.
@@ -133,13 +134,22 @@ impl HelloContext {
         })
     }
 
-    /// Fails if a connection from this process of `peer` must end, because one of its sides may be a copy.
+    /// Fails if a connection from this process of `peer` must end, because one of its sides may be a copy, or because
+    /// the peer's release is too old.
     pub fn check_connection(&self, peer: NodeId, start: &StoreStart) -> Result<(), String> {
         self.exclusion.check()?;
         if !self.memory.is_current(peer, start) {
             return Err(format!("another process speaks for node {peer} now"));
         }
-        Ok(())
+        self.check_release(peer)
+    }
+
+    /// Fails if the process of `peer` that this node has last met runs too old a release.
+    pub fn check_release(&self, peer: NodeId) -> Result<(), String> {
+        match self.rosters.outdated(peer) {
+            Some(outdated) if self.memory.is_current(peer, &outdated.start) => Err(outdated.why),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the message with which a peer last refused this node, if it says that this node was removed from the
@@ -251,6 +261,7 @@ impl HelloContext {
         let vouched_by = self.rosters.admits(peer.node, &peer.public_key, theirs.voucher.as_ref())?;
         validate_only_voter(theirs, commit)?;
         self.memory.admit(theirs, self.rosters.current().registered_start(peer.node), occupant).await?;
+        self.check_release(peer.node)?;
         Ok(vouched_by)
     }
 }

@@ -47,20 +47,8 @@ pub struct JoinRequest {
     pub sftp_address: String,
     /// The joining machine's wall clock time, in ms since 1970.
     pub wall_ms: u64,
-    /// The program's version, as `VERSION+level.N`. The releases up to 0.2.0 state no level.
+    /// The program's version, as `VERSION+level.N`.
     pub program: String,
-}
-
-impl JoinRequest {
-    /// Returns the highest feature level that the joining program can have.
-    pub fn feature_level(&self) -> u32 {
-        match self.program.as_str() {
-            // Three releases have this version. Their levels are 1, 7 and 10.
-            "0.1.0" => 10,
-            "0.2.0" => 13,
-            other => other.split_once("+level.").and_then(|(_, level)| level.parse().ok()).unwrap_or(1),
-        }
-    }
 }
 
 /// The identity, secrets and membership that a new node receives.

@@ -98,6 +98,13 @@ impl Peers {
         self.us.exclusion.check()?;
         let address = self.address(node).ok_or_else(|| format!("no address of node {node} is known"))?;
         let mut channels = self.channels.lock().expect("no panic while channels are locked");
+
+        // Open connections would go on feeding an outdated member. New ones begin with the hello, which refuses it.
+        if self.us.check_release(node).is_err() {
+            channels.remove(&node);
+            return Ok(self.connect(node, address));
+        }
+
         if let Some(found) = channels.get(&node).filter(|found| found.address == address) {
             return Ok(found.clone());
         }

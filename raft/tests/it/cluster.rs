@@ -22,7 +22,7 @@ pub struct Testbed {
     pub peers: BTreeMap<NodeId, PeerAddress>,
     pub identities: BTreeMap<NodeId, pki::Identity>,
     listeners: Mutex<BTreeMap<NodeId, TcpListener>>,
-    tune: fn(&mut Config),
+    pub tune: fn(&mut Config),
     links: Option<Arc<Links>>,
 }
 

@@ -135,11 +135,6 @@ async fn a_client_counts_as_stalled_if_its_node_does_not_answer() {
     assert!(!asker.has_stalled(session).await);
 
     nodes[other].kill();
-    assert!(!asker.has_stalled(session).await, "at this level the node may not know the question");
-
-    let raise = Command::RaiseFeatureLevel(flotilla_model::level::UPLOAD_MODES);
-    let raised = asker.submit(request(), "test", raise, LONG).await.expect("an answer");
-    raised.reply.expect("the level");
     assert!(asker.has_stalled(session).await);
 }
 

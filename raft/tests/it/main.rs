@@ -13,6 +13,7 @@ mod links;
 mod outcomes;
 mod power;
 mod recover;
+mod releases;
 mod settings;
 mod snapshots;
 mod space;

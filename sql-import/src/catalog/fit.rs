@@ -1,11 +1,10 @@
 //! Passes the records and the users through the rules that `loaddata` applies too, and notes what the survey needs.
 
 use anyhow::{Result, ensure};
-use flotilla_sftpgo::{Choices, Installation, Records, Stored};
+use flotilla_sftpgo::{Choices, Installation, Records};
 use serde_json::{Value, json};
 
 use super::{Catalog, Key, Kind, Record};
-use crate::ClusterFacts;
 use crate::mapping::Mapping;
 use crate::row::{MountedPlace, Outcome, Row, User};
 use crate::value::date;
@@ -13,7 +12,7 @@ use crate::value::sftpgo::entries;
 
 impl Catalog {
     /// Fits the groups, and returns the installation that then fits the users and the folders.
-    pub(crate) fn fit_groups(&mut self, mapping: &Mapping, cluster: &ClusterFacts) -> Installation {
+    pub(crate) fn fit_groups(&mut self, mapping: &Mapping, login_hooks: &[String]) -> Installation {
         let with_id = |record: &mut Record| {
             let mut json = record.json.clone();
             json["id"] = json!(record.id);
@@ -30,7 +29,7 @@ impl Catalog {
             group_order: mapping.group_order,
             ignored_event_rules: mapping.ignore_event_rules.clone(),
             event_rules_for_existing: mapping.event_rules_for_existing,
-            login_hooks: cluster.login_hooks.clone(),
+            login_hooks: login_hooks.to_vec(),
         };
         let (mut installation, is_own) = (Installation::new(records, choices), self.is_own);
         for group in self.usable(Kind::Group) {
@@ -52,9 +51,9 @@ impl Catalog {
     }
 
     /// Fits a user, or refuses its row.
-    pub(crate) fn fit_row(&self, installation: &mut Installation, row: &mut Row, cluster: &ClusterFacts) {
+    pub(crate) fn fit_row(&self, installation: &mut Installation, row: &mut Row) {
         if let Outcome::User(user) = &mut row.outcome
-            && let Err(why) = self.fit_user(installation, user, cluster)
+            && let Err(why) = self.fit_user(installation, user)
         {
             row.refuse(format!("{why:#}"));
         }
@@ -74,19 +73,13 @@ impl Catalog {
         records.map(|(_, record)| record)
     }
 
-    fn fit_user(&self, installation: &mut Installation, user: &mut User, cluster: &ClusterFacts) -> Result<()> {
+    fn fit_user(&self, installation: &mut Installation, user: &mut User) -> Result<()> {
         for key in user.needs.iter().filter(|key| key.kind != Kind::Role && !self.has_only_users) {
             ensure!(self.records.contains_key(key), "{}: the source lacks {key}", key.kind.field());
         }
         let mut json: Value = serde_json::from_str(&user.json)?;
         let fitted = installation.fit_user(&mut json, user.created_at.unwrap_or_default())?;
         user.notes.extend(fitted.notes);
-        if !cluster.settles
-            && flotilla_sftpgo::settle(&mut json, Some(Stored::default()), |_| true)
-                .is_some_and(|lost| !lost.is_empty())
-        {
-            user.notes.push("event rules are not taken over until all nodes are upgraded".into());
-        }
         let primary = entries(&json["groups"]).find(|membership| membership["type"] == 1);
         if let Some(group) = primary.and_then(|primary| self.records.get(&Key::new(Kind::Group, &primary["name"]))) {
             inherit_place(user, &json, group);

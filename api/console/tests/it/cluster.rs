@@ -14,7 +14,7 @@ use flotilla_model::{Command, Epoch, NodeId, SessionId, State};
 use crate::background::double_click;
 use crate::fixture::{HOSTILE, HOSTILE_SHOWN, Site, between};
 
-/// Makes node 1 report this health. The other nodes then answer without a report, as older versions do.
+/// Makes node 1 report this health. The other nodes then answer without a report, as starting nodes do.
 struct Reporter(NodeHealth);
 
 #[async_trait]

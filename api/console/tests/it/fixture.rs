@@ -13,7 +13,6 @@ use flotilla_api::Service;
 use flotilla_cluster::Cluster;
 use flotilla_console::{BASE, Config, FtpsListener};
 use flotilla_model::command::{CreateUser, IssueToken, Put, WriteCondition};
-use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{
     AdminSpec, Command, CommandOutput, Name, RoleSpec, Root, SessionId, Spec, Status, StorageName, User, UserSpec,
     Username,
@@ -58,9 +57,7 @@ impl Site {
                 ftp_address: None,
             },
         );
-        let site = Site { cluster, service, router };
-        site.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL));
-        site
+        Site { cluster, service, router }
     }
 
     pub fn apply(&self, command: Command) -> CommandOutput {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{GroupSpec, Name, Record, RecordKind, State};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
@@ -189,8 +188,7 @@ impl JsonRecord for GroupSpec {
             base: super::Base::of(row),
             name: row.name.to_string(),
             description: row.spec.description.clone(),
-            // An older node would refuse the field if a client sent it back.
-            active: (row.spec.has_settings() && state.feature_level() >= ACCOUNTS).then_some(row.spec.is_active),
+            active: row.spec.has_settings().then_some(row.spec.is_active),
             user_settings: SettingsShown {
                 home_dir: settings.home_dir.clone(),
                 max_sessions: settings.max_sessions,

@@ -8,13 +8,12 @@ use flotilla_auth::Cidr;
 use flotilla_auth::name;
 use flotilla_cluster::login_monitor::{BannedAddress, LoginQuery, LoginReport, RefusedLogin};
 use flotilla_model::command::Note;
-use flotilla_model::level::NOTES_RELEASES;
 use flotilla_model::{BanSpec, Command, NodeId, RequestId, State};
 use flotilla_proto::admin::v1;
 use futures::future::join_all;
 
 use crate::access::Verb;
-use crate::error::{ApiError, Code};
+use crate::error::ApiError;
 use crate::service::request::request_context;
 use crate::service::{AppliedChange, Caller, Service};
 
@@ -122,10 +121,6 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::ReleaseAddress)?;
         let range = range(address)?;
-        if self.local_state().settings().is_none_or(|settings| settings.feature_level < NOTES_RELEASES) {
-            let text = "not all nodes run a version that knows this call: upgrade them first";
-            return Err(ApiError::new(Code::Conflict, text));
-        }
         let noted = Note::AddressReleased { range: range.to_string() };
         let changed = self.change(caller, id, Command::Note(noted)).await?;
         let report = self.query_monitors(&LoginQuery::Release { range: range.to_string() }, released).await;

@@ -4,7 +4,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::level::SSH_CLIENTS;
 use flotilla_model::{Learnt, State, Username};
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
@@ -40,7 +39,6 @@ impl Service {
     pub(crate) async fn list_ssh_clients(&self, caller: &Caller, search: ClientSearch) -> Result<ClientPage, ApiError> {
         caller.authorize(Verb::ListSessions)?;
         let state = self.state(false).await?;
-        self.require_feature_level(SSH_CLIENTS, "the list of clients")?;
         let keys = self.vault.as_ref().map(|vault| vault.host_keys()).transpose()?.unwrap_or_default();
         let only =
             Some(&search.username).filter(|text| !text.is_empty()).map(|text| name::username(text)).transpose()?;

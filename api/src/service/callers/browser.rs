@@ -21,9 +21,6 @@ use crate::service::request::checks::PasswordKind;
 use crate::service::request::request_context;
 use crate::service::{Caller, DEADLINE, STATUS_BARRIER, Service};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::browser";
-
 const LOCAL_LOGIN_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// The maximum number of logins in memory. A further one ends the oldest.
 const MAX_LOCAL_LOGINS: usize = 256;
@@ -120,7 +117,6 @@ impl Service {
                 requests::record_caller(&caller.name);
                 let ip = source.map(|source| source.ip().to_canonical().to_string()).unwrap_or_default();
                 tracing::info!(
-                    target: LOG_TARGET,
                     sender = "login_admin",
                     username = %name,
                     ip,

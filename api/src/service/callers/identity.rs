@@ -24,9 +24,6 @@ use crate::peer::{CertificateName, LocalUser};
 use crate::service::request::request_context;
 use crate::service::{DEADLINE, STATUS_BARRIER, Service};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::identity";
-
 /// How long a node keeps serving stale reads after losing its quorum. Such a node does not learn of revocations, so
 /// this limits how long a revoked token can read records.
 const MAX_STALE_AUTH_AGE: Duration = Duration::from_secs(60 * 60);
@@ -219,7 +216,7 @@ impl Service {
         let admitted = found.and_then(|caller| caller.authorize(*verb).map(|()| caller));
         let admitted = admitted.map(|caller| Caller { without_quorum: true, ..caller });
         admitted.map_err(|refusal| {
-            tracing::debug!(target: LOG_TARGET, %refusal, %why, "a caller cannot be judged without a quorum");
+            tracing::debug!(%refusal, %why, "a caller cannot be judged without a quorum");
             let text = format!("{why}; this node does not know the caller and may lag: ask another one, or try again");
             ApiError { message: text, ..why.clone() }
         })

@@ -78,7 +78,7 @@ impl Service {
                 )
                 .await
             }
-            _ => Err(ApiError::invalid("only the token of a login can be logged out: use `flotilla token delete`")),
+            _ => Err(ApiError::invalid("only the token of a login can be logged out: use `flotilla token remove`")),
         }
     }
 

@@ -17,9 +17,6 @@ use crate::service::records::generic::missing;
 use crate::service::request::{checks, request_context};
 use crate::service::{AppliedChange, Caller, DEADLINE, Service};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::totp";
-
 /// The header that carries the code of an admin's login.
 pub const CODE_HEADER: &str = "x-sftpgo-otp";
 
@@ -49,7 +46,7 @@ impl Service {
         caller.authorize(Verb::SetUserTotp)?;
         let username = name::username(username)?;
         checks::one_of("protocols", &protocols, &crate::Protocol::FILTER_NAMES)?;
-        // Any other protocol implies the portal, which older nodes do not know.
+        // The portal asks for the code whenever any protocol does, so the default list need not name HTTP.
         let all = crate::Protocol::FILTER_NAMES.into_iter().filter(|name| *name != flotilla_model::HTTP);
         let protocols = if protocols.is_empty() { all.map(String::from).collect() } else { protocols };
         let owner = TotpOwner::User(username.clone());
@@ -130,7 +127,7 @@ impl Service {
         let (owner, wait) = (TotpOwner::Admin(name.clone()), request_context::cap_timeout(DEADLINE));
         let Err(error) = self.codes()?.spend(&*self.cluster, owner, code.as_bytes(), wait).await else { return Ok(()) };
         let ip = caller.source.map(|source| source.ip().to_canonical().to_string()).unwrap_or_default();
-        tracing::info!(target: LOG_TARGET, sender = "login_admin", username = %name, ip, %error, "login refused");
+        tracing::info!(sender = "login_admin", username = %name, ip, %error, "login refused");
         Err(match error {
             CodeError::Unavailable(why) => ApiError::new(Code::Unavailable, why),
             CodeError::Throttled { seconds } => {

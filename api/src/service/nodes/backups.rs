@@ -8,7 +8,6 @@ use std::time::Duration;
 use flotilla_archive::{History, Page, Search};
 use flotilla_cluster::Cluster;
 use flotilla_model::command::Note;
-use flotilla_model::level::SAFE_RESTORES;
 use flotilla_model::{Command, CommandId, State};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::save_backup_response::Part;
@@ -22,9 +21,6 @@ use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::request::download::Download;
 use crate::service::{Caller, Service};
-
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::backups";
 
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -43,7 +39,6 @@ impl Service {
         caller.authorize(Verb::SaveBackup)?;
         let state = self.state(false).await?;
         tracing::info!(
-            target: LOG_TARGET,
             sender = "backup",
             caller = caller.name,
             log_index = state.applied_index(),
@@ -52,7 +47,8 @@ impl Service {
         );
 
         let (sent, is_sent) = oneshot::channel();
-        if state.feature_level() >= SAFE_RESTORES {
+        // Below the floor, an old member may be unable to read `BackupSaved`, and would stop.
+        if !state.is_below_floor() {
             tokio::spawn(record_time(Arc::clone(&self.cluster), is_sent));
         }
         Ok(Backup { pages: with_history.then(|| read_pages(self.history.clone(), Arc::clone(&state))), state, sent })
@@ -83,12 +79,7 @@ impl Service {
         let backup = self.backup(caller, with_history).await?;
         Ok(Download::written_by(backup.state.applied_index(), move |out| {
             backup.write_file(out, key.as_ref()).inspect_err(|error| {
-                tracing::warn!(
-                    target: LOG_TARGET,
-                    sender = "backup",
-                    error = format!("{error:#}"),
-                    "a backup was not completed"
-                );
+                tracing::warn!(sender = "backup", error = format!("{error:#}"), "a backup was not completed");
             })
         }))
     }
@@ -151,13 +142,7 @@ impl Backup {
         }
         let coverage = reader.finish()?;
         for (first, last) in coverage.missing.into_iter().map(|gap| gap.into_inner()) {
-            tracing::warn!(
-                target: LOG_TARGET,
-                sender = "backup",
-                first,
-                last,
-                "the backup lacks events that no reachable node has"
-            );
+            tracing::warn!(sender = "backup", first, last, "the backup lacks events that no reachable node has");
             end.missing.push(v1::BackupGap { first, last });
         }
         send(Part::End(v1::BackupEnd { events: coverage.events, ..end }))
@@ -169,7 +154,7 @@ async fn record_time(cluster: Arc<dyn Cluster>, is_sent: oneshot::Receiver<()>) 
     if is_sent.await.is_ok()
         && let Err(error) = cluster.submit(CommandId::Unnumbered, "backup", Command::BackupSaved, RECORD_TIMEOUT).await
     {
-        tracing::warn!(target: LOG_TARGET, sender = "backup", %error, "the time of a backup was not recorded");
+        tracing::warn!(sender = "backup", %error, "the time of a backup was not recorded");
     }
 }
 

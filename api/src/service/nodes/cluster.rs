@@ -1,5 +1,6 @@
 //! Cluster status: the members, the leader and each node's progress.
 
+use flotilla_cluster::floor;
 use flotilla_model::{LogIndex, NodeId, State};
 
 use super::monitor::{Answers, MountFlaw, UploadProblem};
@@ -65,7 +66,11 @@ impl Service {
         let status = self.cluster.status();
         let state = self.cluster.state();
         let nodes = nodes(&status, &state, &answers, has_quorum(caller, &status));
-        let reported_problems = reported_problems(&nodes, &answers);
+        // Below the floor no node checks its storages, so their reports would only hide the cause.
+        let problems = match floor::obstacle(&state) {
+            Some(obstacle) if status.caught_up => vec![obstacle],
+            _ => reported_problems(&nodes, &answers),
+        };
         let unlisted_members = self.join.unlisted_members(&nodes).await;
         let archive_problem = self.history.archive.as_ref().and_then(|archive| archive.problem());
         let archive_problem =
@@ -86,7 +91,7 @@ impl Service {
             notes: [
                 notes(caller, &status, &nodes),
                 unlisted_members,
-                reported_problems,
+                problems,
                 Vec::from_iter(archive_problem),
                 Vec::from_iter(restore_note),
             ]

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use flotilla_model::level::{IMPORTS, NEXT_HOST_KEYS};
 use flotilla_model::{KeyFingerprint, Learnt, RequestId, SshClient, State, Status, Username};
 
 use super::vault::{HostKeyChange, HostKeyView, ImportedHostKeys};
@@ -34,9 +33,6 @@ impl Service {
     ) -> Changed {
         caller.authorize(if imported.is_some() { Verb::ImportHostKeys } else { Verb::RotateHostKeys })?;
         self.state(false).await?;
-        if imported.as_ref().is_some_and(|imported| imported.allow_rsa) {
-            self.require_feature_level(IMPORTS, "an RSA host key")?;
-        }
         self.change_host_keys(caller, id, move || Ok(imported.map_or(HostKeyChange::Rotate, HostKeyChange::Import)))
             .await
     }
@@ -45,7 +41,6 @@ impl Service {
     pub async fn add_host_keys(&self, caller: &Caller, id: Option<RequestId>, types: Vec<String>) -> Changed {
         caller.authorize(Verb::RotateHostKeys)?;
         self.state(false).await?;
-        self.require_feature_level(NEXT_HOST_KEYS, "adding a host key")?;
         self.change_host_keys(caller, id, move || Ok(HostKeyChange::Add(types))).await
     }
 
@@ -59,7 +54,6 @@ impl Service {
     ) -> Changed {
         caller.authorize(Verb::RotateHostKeys)?;
         let (state, keys) = (self.state(false).await?, self.vault()?.host_keys()?);
-        self.require_feature_level(NEXT_HOST_KEYS, "retiring a host key")?;
         let change = move || {
             let retired = select(&keys, fingerprints)?;
             if !force {

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::MembershipRefusal::NoMajority;
-use flotilla_model::command::{MakeJoinToken, Note, RemoveMember, RemoveNode, SignOnCommand};
-use flotilla_model::level::{FEATURE_LEVEL, REMOVES_LEARNERS};
-use flotilla_model::{Command, CommandId, Node, NodeId, Refusal, RequestId, State};
+use flotilla_model::command::{MakeJoinToken, Note, RemoveMember, SignOnCommand};
+use flotilla_model::{Command, Node, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
 
 use super::vault::Vault;
@@ -14,10 +13,7 @@ use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::join_token::JoinToken;
 use crate::service::request::checks;
-use crate::service::{AppliedChange, Caller, DEADLINE, Service};
-
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::membership";
+use crate::service::{AppliedChange, Caller, Service};
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,41 +43,6 @@ pub struct RemovalOutcome {
 }
 
 impl Service {
-    /// Raises the cluster's feature level during a rolling upgrade, whenever all members support a higher one. Returns
-    /// once the cluster has the highest level that this binary supports.
-    pub(crate) async fn raise_feature_level(&self) {
-        let mut applied = self.cluster.applied();
-        loop {
-            applied.borrow_and_update();
-            let state = self.local_state();
-            let level = state.settings().map(|settings| settings.feature_level);
-            if level.is_some_and(|level| level >= FEATURE_LEVEL) {
-                return;
-            }
-            let known = state.nodes().map(|row| row.known_level()).min().unwrap_or_default().min(FEATURE_LEVEL);
-            if level.is_some_and(|level| level < known) {
-                let (actor, command) = (format!("node {}", self.cluster.node()), Command::RaiseFeatureLevel(known));
-                if let Err(error) = self.cluster.submit(CommandId::Unnumbered, &actor, command, DEADLINE).await {
-                    tracing::debug!(target: LOG_TARGET, sender = "api", %error, "the feature level is not raised yet");
-                }
-            }
-            if applied.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Fails if the cluster's feature level is below `level`, as it is until all nodes have been upgraded. `what` names
-    /// the requested feature in the error message.
-    pub(crate) fn require_feature_level(&self, level: u32, what: &str) -> Result<(), ApiError> {
-        if self.local_state().feature_level() >= level {
-            return Ok(());
-        }
-        let text =
-            format!("{what} needs this version on every node: finish the upgrade first (`flotilla cluster status`)");
-        Err(ApiError::new(Code::Conflict, text))
-    }
-
     pub(crate) fn vault(&self) -> Result<&Arc<dyn Vault>, ApiError> {
         self.vault.as_ref().ok_or_else(|| ApiError::new(Code::Unsupported, "this node holds no cluster key"))
     }
@@ -153,13 +114,7 @@ impl Service {
     /// as a leadership transfer must still work when Raft cannot commit.
     pub(in crate::service) async fn note(&self, caller: &Caller, note: Note) {
         if let Err(error) = self.change(caller, None, Command::Note(note.clone())).await {
-            tracing::warn!(
-                target: LOG_TARGET,
-                sender = "api",
-                ?note,
-                error = error.message,
-                "what is asked for is not in the history"
-            );
+            tracing::warn!(sender = "api", ?note, error = error.message, "what is asked for is not in the history");
         }
     }
 
@@ -192,6 +147,7 @@ impl Service {
             self.refuse_reused(&state, id).await?;
         }
         self.may_remove(&state, node)?;
+        super::floor::check_removal(&state, node)?;
         if node == self.cluster.node() {
             return Err(ApiError::new(
                 Code::Conflict,
@@ -201,7 +157,8 @@ impl Service {
         if self.cluster.status().leader == Some(node) && state.node(node).is_some() {
             self.cluster.transfer(None, TRANSFER_TIMEOUT).await?;
         }
-        let changed = self.change(caller, id, self.removal(&state, node)).await?;
+        let removal = Command::RemoveMember(RemoveMember { node, voters: self.cluster.status().voters });
+        let changed = self.change(caller, id, removal).await?;
         let mut notes = vec![match self.rotate_cluster_key(caller).await {
             Ok(()) => "the cluster key was replaced and all secrets were sealed anew: keep a new copy of a node's identity/cluster.key for backups from now on"
                 .to_owned(),
@@ -214,18 +171,10 @@ impl Service {
         Ok(RemovalOutcome { changed, gone, notes })
     }
 
-    fn removal(&self, state: &State, node: NodeId) -> Command {
-        if state.feature_level() < REMOVES_LEARNERS {
-            return Command::RemoveNode(RemoveNode { node, lost: false });
-        }
-        Command::RemoveMember(RemoveMember { node, voters: self.cluster.status().voters })
-    }
-
     /// Checks that the cluster keeps a quorum if `node` is removed. The other live voters must be a majority of all
     /// voters including `node`, because `node` remains a voter until its removal commits.
     ///
-    /// The state machine repeats this check for concurrent removals. Below [`REMOVES_LEARNERS`] it does not know the
-    /// learners, and checks only for a majority of all members.
+    /// The state machine repeats this check for concurrent removals.
     fn may_remove(&self, state: &State, node: NodeId) -> Result<(), ApiError> {
         let voters = self.cluster.status().voters;
         if voters == [node] {

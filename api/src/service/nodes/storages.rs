@@ -5,7 +5,6 @@ use std::time::Duration;
 use flotilla_cluster::StorageRequest;
 use flotilla_model::StorageName;
 use flotilla_model::command::Note;
-use flotilla_model::level::NOTES_MARKERS;
 
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -20,9 +19,7 @@ impl Service {
         let request = StorageRequest::RestoreMarker { name: StorageName::parse(storage)?, force };
         match self.cluster.storages(self.cluster.node(), request, RESTORE_TIMEOUT).await.as_deref() {
             Some([]) => {
-                if self.local_state().feature_level() >= NOTES_MARKERS {
-                    self.note(caller, Note::MarkerRestored { storage: storage.into() }).await;
-                }
+                self.note(caller, Note::MarkerRestored { storage: storage.into() }).await;
                 Ok(())
             }
             Some(problems) => Err(ApiError::new(Code::Conflict, problems.join("; "))),

@@ -2,7 +2,6 @@
 
 use flotilla_auth::{PublicKey, name};
 use flotilla_model::command::LoginCommand;
-use flotilla_model::level::REVOKES_AUTHORITIES;
 use flotilla_model::{Command, KeyFingerprint, LogIndex, Name, RequestId, Revocation, SshAuthority, State};
 use flotilla_proto::admin::v1;
 
@@ -65,16 +64,9 @@ fn check_authority_keys(state: &State, name: &Name, revocations: &[Revocation]) 
     let is_named = |row: &SshAuthority| {
         KeyFingerprint::of(&row.public_key).is_some_and(|key| revocations.contains(&Revocation::Key(key)))
     };
-    for row in state.ssh_authorities().filter(|row| is_named(row)) {
-        let remedy = match row.name == *name {
-            true if state.feature_level() >= REVOKES_AUTHORITIES => continue,
-            true => "remove that authority, because not all nodes are upgraded",
-            false => "revoke it there, or remove that authority",
-        };
-        return Err(ApiError::field(
-            "certificates",
-            format_args!("one is the key of authority {}: {remedy}", row.name),
-        ));
+    if let Some(other) = state.ssh_authorities().find(|row| row.name != *name && is_named(row)) {
+        let why = format!("one is the key of authority {}: revoke it there, or remove that authority", other.name);
+        return Err(ApiError::field("certificates", why));
     }
     Ok(())
 }

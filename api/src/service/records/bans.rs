@@ -90,9 +90,6 @@ impl Service {
 
     /// Removes the automatic bans in a range from the state.
     pub(in crate::service) async fn lift_bans(&self, caller: &Caller, range: Cidr) -> Result<(), ApiError> {
-        if self.local_state().feature_level() < flotilla_model::level::ACCOUNTS {
-            return Ok(());
-        }
         for _ in 0..=BanCommand::MAX_AUTOMATIC / BanCommand::MAX_LIFTED {
             if self.change_bans(caller, None, BanCommand::Lift(range)).await?.done == CommandOutput::Nothing {
                 break;
@@ -124,10 +121,7 @@ fn addition(state: &State, range: Cidr, spec: BanSpec) -> Result<BanCommand, Api
     if result.protocols != spec.protocols {
         crate::service::request::request_context::warn(format!("the entry for {range} keeps its other protocol"));
     }
-    Ok(match state.feature_level() >= flotilla_model::level::EXTENDS_BANS {
-        true => BanCommand::Add { range, spec },
-        false => BanCommand::Put { range, expected: None, spec: result },
-    })
+    Ok(BanCommand::Add { range, spec })
 }
 
 fn listed_range(command: &BanCommand) -> Option<Cidr> {

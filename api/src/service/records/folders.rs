@@ -4,7 +4,6 @@ use std::path::{Component, Path};
 
 use flotilla_auth::name;
 use flotilla_model::command::AccountCommand;
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{Command, FolderSpec, LogIndex, Name, RecordKind, RequestId, Root, State};
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
@@ -75,9 +74,7 @@ impl Service {
         }
         check_absolute(&spec.mapped_path)?;
         // Earlier versions took any path, so one outside the storages is refused only when it is mounted.
-        if state.feature_level() >= ACCOUNTS
-            && let Err(error) = self.locate(state, name, spec)
-        {
+        if let Err(error) = self.locate(state, name, spec) {
             request_context::warn(format!("{}, so folder {name} cannot be mounted", error.message));
         }
         Ok(())

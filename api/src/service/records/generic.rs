@@ -23,9 +23,6 @@ use crate::service::request::retry::retry_on_mismatch;
 use crate::service::request::rows::PageRequest;
 use crate::service::{AppliedChange, Caller, Service};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::records";
-
 /// The checks and warnings that the API applies to one type of record, in addition to the state machine's validation.
 pub trait RecordPolicy: Spec {
     /// Checks that the caller may change a record from `before` to `after`. `after` is `None` for a deletion.
@@ -151,7 +148,6 @@ impl RecordPolicy for AdminSpec {
         if before.password_hash != after.password_hash && !keys.is_empty() {
             let api_keys = keys.join(", ");
             tracing::warn!(
-                target: LOG_TARGET,
                 sender = "admin",
                 username = %name,
                 api_keys,

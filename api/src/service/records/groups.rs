@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{
     GroupSettings, GroupSpec, LogIndex, Name, Permission, RecordKind, RequestId, Root, Rule, SealedSecret, Spec, State,
     StorageName, UserSpec,
@@ -21,14 +20,14 @@ use crate::service::{AppliedChange, Caller, Service};
 impl Service {
     /// Validates a request's group fields and converts them to an active group.
     pub fn group_spec(&self, state: &State, name: &Name, input: GroupInput) -> Result<GroupSpec, ApiError> {
-        let mut spec = dormant_group(state, &input)?;
+        let mut spec = dormant_group(&input)?;
         self.activate(state, name, &mut spec, Some(&input.filesystem))?;
         Ok(spec)
     }
 
     /// Like [`Self::group_spec`], but a dormant group stays so if the request only sends back stored settings.
     pub(crate) fn resent_group(&self, state: &State, name: &Name, input: GroupInput) -> Result<GroupSpec, ApiError> {
-        let spec = dormant_group(state, &input)?;
+        let spec = dormant_group(&input)?;
         if spec.is_dormant() && is_local(&input.filesystem) && adds_nothing(state, name, &spec) {
             request_context::warn(format!("group {name} stays dormant: `flotilla group activate` puts it in force"));
             return Ok(spec);
@@ -49,10 +48,10 @@ impl Service {
         for field in mask {
             match field.as_str() {
                 "description" => spec.description.clone_from(&input.description),
-                "user_settings" => spec.settings = settings(&state, input)?,
-                "active" => self.require_feature_level(ACCOUNTS, "a group with settings")?,
+                "user_settings" => spec.settings = settings(input)?,
+                "active" => {}
                 "filesystem" => filesystem = Some(&input.filesystem),
-                path if path.starts_with("user_settings.") => copy_setting(&state, &mut spec.settings, input, path)?,
+                path if path.starts_with("user_settings.") => copy_setting(&mut spec.settings, input, path)?,
                 path if path.starts_with(TRANSFER) => {
                     copy_transfer(&mut spec.rules.transfer_quota, &input.rules.transfer_quota, path)?;
                 }
@@ -108,8 +107,6 @@ impl Service {
                     (spec.home, spec.new_secret) = (Some(record), sealed);
                     spec.settings.home_dir.clear();
                 }
-                // A client may send back what it read while older nodes still run.
-                None if state.feature_level() < ACCOUNTS && adds_nothing(state, name, spec) => return Ok(()),
                 None if spec.settings.home_dir.is_empty() => spec.home = None,
                 None => spec.home = Some(self.root_of(&spec.settings.home_dir).map_err(in_settings)?),
             }
@@ -120,11 +117,11 @@ impl Service {
 }
 
 /// Converts a request's fields to a group whose settings are not in force.
-pub(crate) fn dormant_group(state: &State, input: &GroupInput) -> Result<GroupSpec, ApiError> {
+pub(crate) fn dormant_group(input: &GroupInput) -> Result<GroupSpec, ApiError> {
     let mut rules = rule_input::normalize_all(&input.rules)?;
     Ok(GroupSpec {
         description: input.description.clone(),
-        settings: settings(state, input)?,
+        settings: settings(input)?,
         virtual_folders: std::mem::take(&mut rules.mounts),
         rules,
         ..GroupSpec::default()
@@ -157,7 +154,7 @@ fn adds_nothing(state: &State, name: &Name, spec: &GroupSpec) -> bool {
     dormant_settings(spec).iter().all(|setting| stored.contains(setting))
 }
 
-fn settings(state: &State, input: &GroupInput) -> Result<GroupSettings, ApiError> {
+fn settings(input: &GroupInput) -> Result<GroupSettings, ApiError> {
     Ok(GroupSettings {
         home_dir: input.home_dir.clone(),
         max_sessions: input.max_sessions,
@@ -167,12 +164,12 @@ fn settings(state: &State, input: &GroupInput) -> Result<GroupSettings, ApiError
         upload_bandwidth: input.upload_bandwidth,
         download_bandwidth: input.download_bandwidth,
         expires_in: input.expires_in,
-        filters: checks::filters(input.filters.clone(), state.feature_level())?,
+        filters: checks::filters(input.filters.clone())?,
     })
 }
 
 /// Validates and copies the one setting that a path below `user_settings` names.
-fn copy_setting(state: &State, settings: &mut GroupSettings, input: &GroupInput, path: &str) -> Result<(), ApiError> {
+fn copy_setting(settings: &mut GroupSettings, input: &GroupInput, path: &str) -> Result<(), ApiError> {
     match path {
         "user_settings.home_dir" => settings.home_dir.clone_from(&input.home_dir),
         "user_settings.max_sessions" => settings.max_sessions = input.max_sessions,
@@ -182,10 +179,10 @@ fn copy_setting(state: &State, settings: &mut GroupSettings, input: &GroupInput,
         "user_settings.upload_bandwidth" => settings.upload_bandwidth = input.upload_bandwidth,
         "user_settings.download_bandwidth" => settings.download_bandwidth = input.download_bandwidth,
         "user_settings.expires_in" => settings.expires_in = input.expires_in,
-        "user_settings.filters" => settings.filters = checks::filters(input.filters.clone(), state.feature_level())?,
+        "user_settings.filters" => settings.filters = checks::filters(input.filters.clone())?,
         _ => {
             copy_filter(&mut settings.filters, &input.filters, path)?;
-            settings.filters = checks::filters(settings.filters.clone(), state.feature_level())?;
+            settings.filters = checks::filters(settings.filters.clone())?;
         }
     }
     Ok(())

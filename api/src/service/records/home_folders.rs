@@ -14,9 +14,6 @@ use crate::human::value::sanitize;
 use crate::service::request::request_context;
 use crate::service::{Caller, Service};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::home_folders";
-
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
@@ -53,14 +50,7 @@ impl Service {
         }
         if !made.is_empty() {
             let (by, username) = (caller.actor(), user.username.as_str());
-            tracing::info!(
-                target: LOG_TARGET,
-                sender = "admin",
-                by,
-                username,
-                folders = made.join(", "),
-                "folders were made"
-            );
+            tracing::info!(sender = "admin", by, username, folders = made.join(", "), "folders were made");
         }
         if problems.is_empty() {
             return Ok(made);

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use flotilla_model::{Filters, Rules, Status, TotpOwner, UserPatch, UserSpec, Username};
 
 use super::filesystem::WithSecret;
-use super::omitted::is_worth_sending;
 use super::rule_input;
 use crate::error::ApiError;
 use crate::service::Service;
@@ -50,7 +49,6 @@ impl Service {
     /// Validates a request's user fields and converts them to the settings to store. The password is hashed last,
     /// because hashing is expensive.
     pub async fn spec(&self, username: &Username, input: UserInput) -> Result<WithSecret<UserSpec>, ApiError> {
-        self.require_readable(&input.rules)?;
         if input.claims_totp {
             crate::service::callers::totp::check_enrolled(&self.local_state(), &TotpOwner::User(username.clone()))?;
         }
@@ -69,7 +67,7 @@ impl Service {
             permissions: checks::permissions(input.permissions)?,
             upload_bandwidth: input.upload_bandwidth,
             download_bandwidth: input.download_bandwidth,
-            filters: checks::filters(input.filters, self.local_state().feature_level())?,
+            filters: checks::filters(input.filters)?,
             email: input.email,
             description: input.description,
             additional_info: input.additional_info,
@@ -113,9 +111,7 @@ impl Service {
                 "permissions" => patch.permissions = Some(checks::permissions(permissions.clone())?),
                 "upload_bandwidth" => patch.upload_bandwidth = Some(input.upload_bandwidth),
                 "download_bandwidth" => patch.download_bandwidth = Some(input.download_bandwidth),
-                "filters" => {
-                    patch.filters = Some(checks::filters(filters.clone(), self.local_state().feature_level())?)
-                }
+                "filters" => patch.filters = Some(checks::filters(filters.clone())?),
                 "email" => patch.email = Some(input.email.clone()),
                 "description" => patch.description = Some(input.description.clone()),
                 "groups" => patch.groups = Some(checks::memberships(&input.groups)?),
@@ -124,7 +120,6 @@ impl Service {
                 other => patch.rules.push(rule_input::masked(&input.rules, other)?),
             }
         }
-        patch.rules.retain(|rule| is_worth_sending(&self.local_state(), rule));
         if let Some(password) = password {
             patch.password_hash = Some(match password {
                 Some(password) => Some(self.hash(password, input.password_kind).await?),

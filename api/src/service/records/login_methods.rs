@@ -1,6 +1,5 @@
 //! Validates `denied_login_methods`, and explains the steps of a user's login.
 
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{Filters, LoginMethods, State, User, Username};
 use flotilla_session::login::filters::{code_source, missing_secret};
 use flotilla_session::rules::{Ruling, Source};
@@ -14,35 +13,19 @@ const SSH_PASSWORD: &str = "password-over-SSH";
 /// SFTPGo's methods that this server does not offer.
 const TLS_METHODS: [&str; 2] = ["TLSCertificate", "TLSCertificate+password"];
 
-/// Returns the list to store at this feature level.
-pub(crate) fn normalize(mut denied: Vec<String>, feature_level: u32) -> Result<Vec<String>, ApiError> {
+pub(crate) fn check_names(denied: &[String]) -> Result<(), ApiError> {
     let other_ssh_methods = &LoginMethods::ALL[LoginMethods::BASIC.len()..];
     let known = [&LoginMethods::BASIC[..], &[SSH_PASSWORD], other_ssh_methods, &TLS_METHODS].concat();
-    checks::one_of(FIELD, &denied, &known)?;
-    if feature_level >= ACCOUNTS {
-        return Ok(denied);
-    }
-    // Older nodes would ignore the narrower name.
-    denied.iter_mut().filter(|name| *name == SSH_PASSWORD).for_each(|name| *name = "password".into());
-    let is_closed = LoginMethods::denies_all(&denied);
-    denied.retain(|name| LoginMethods::BASIC.contains(&name.as_str()));
-    if is_closed {
-        denied.extend(other_ssh_methods.iter().map(ToString::to_string));
-    }
-    Ok(denied)
+    checks::one_of(FIELD, denied, &known)
 }
 
 /// Warns of a list that seems to leave two steps open, but closes SSH.
-pub(crate) fn warn_if_locked(state: &State, username: &Username, filters: &Filters) {
+pub(crate) fn warn_if_locked(username: &Username, filters: &Filters) {
     if !is_ambiguous(filters) {
         return;
     }
-    let remedy = match state.feature_level() >= ACCOUNTS {
-        true => {
-            "This list is short for all methods. To demand a key and then a password, deny keyboard-interactive too"
-        }
-        false => "Logins in two steps need all nodes upgraded",
-    };
+    let remedy =
+        "This list is short for all methods. To demand a key and then a password, deny keyboard-interactive too";
     crate::service::request::request_context::warn(format!("{FIELD}: {username} cannot log in. {remedy}"));
 }
 
@@ -71,16 +54,4 @@ fn is_ambiguous(filters: &Filters) -> bool {
 
 fn has_all(list: &[String], names: &[&str]) -> bool {
     names.iter().all(|name| list.iter().any(|listed| listed == name))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_older_nodes_enforce_is_stored_beside_them() {
-        let given = Vec::from(["publickey", SSH_PASSWORD, "keyboard-interactive", "TLSCertificate"].map(String::from));
-        assert_eq!(normalize(given.clone(), ACCOUNTS - 1).unwrap(), ["publickey", "password"]);
-        assert_eq!(normalize(given.clone(), ACCOUNTS).unwrap(), given);
-    }
 }

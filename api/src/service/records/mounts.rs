@@ -91,7 +91,7 @@ impl Service {
         if mounts.is_empty() || is_retry(&self.local_state()) {
             return Ok(());
         }
-        self.check_command(command)?;
+        command.check_bounds()?;
         // Concurrent requests may prepare the same folders, and each of their writes can cost one attempt.
         for _ in 0..TRIES + mounts.len() as u128 {
             let state = self.local_state();
@@ -108,12 +108,6 @@ impl Service {
             }
         }
         Err(ApiError::new(Code::Conflict, "virtual_folders: the folders keep changing: try again"))
-    }
-
-    /// Refuses a command that is invalid in every state, or that older nodes cannot read.
-    pub(crate) fn check_command(&self, command: &Command) -> Result<(), ApiError> {
-        command.check_bounds()?;
-        command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))
     }
 
     async fn write_folders(&self, caller: &Caller, puts: Vec<Command>) -> Result<(), ApiError> {

@@ -6,7 +6,6 @@ use flotilla_model::{Filters, LogIndex, RequestId, Rule, TransferQuota, UserPatc
 
 use super::filesystem::WithSecret;
 use super::input::UserInput;
-use super::omitted::is_worth_sending;
 use super::record_input::cannot_change;
 use super::rule_input;
 use crate::access::Verb;
@@ -74,7 +73,7 @@ impl Service {
         }
 
         caller.authorize(Verb::UpdateUser)?;
-        let (state, user) = self.find(caller, update.username.as_str(), false).await?;
+        let (_, user) = self.find(caller, update.username.as_str(), false).await?;
         // The values that groups give must not become the user's own.
         let own = user.spec();
 
@@ -89,14 +88,11 @@ impl Service {
 
         // A mask that also names the whole field has already replaced it.
         if let Some(filters) = filters.filter(|_| patch.record.filters.is_none()) {
-            patch.record.filters = Some(checks::filters(filters, state.feature_level())?);
+            patch.record.filters = Some(checks::filters(filters)?);
         }
         let has_quota = patch.record.rules.iter().any(|rule| matches!(rule, Rule::TransferQuota(_)));
         if let Some(quota) = quota.filter(|_| !has_quota) {
-            let rule = rule_input::normalize(Rule::TransferQuota(quota))?;
-            if is_worth_sending(&state, &rule) {
-                patch.record.rules.push(rule);
-            }
+            patch.record.rules.push(rule_input::normalize(Rule::TransferQuota(quota))?);
         }
         Ok((patch, Some(user.revision)))
     }

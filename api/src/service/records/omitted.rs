@@ -1,7 +1,7 @@
 //! The fields that keep their stored values if a replacement omits them. Most are unknown to SFTPGo's clients, which
 //! would otherwise erase them.
 
-use flotilla_model::{Mount, Rule, Rules, State, UserPatch, UserSpec, Username};
+use flotilla_model::{Mount, Rules, State, UserPatch, UserSpec, Username};
 
 /// The fields that a request to replace a record left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl OmittedFields {
             self.fill_mounts(&mut spec.rules.mounts, &user.own_rules().mounts);
         }
         let mut rules = spec.rules.all();
-        rules.retain(|rule| !self.names.contains(&rule.name()) && is_worth_sending(state, rule));
+        rules.retain(|rule| !self.names.contains(&rule.name()));
         let all = UserPatch::from(spec);
         let status = all.status.filter(|_| !self.status);
         UserPatch { status, password_hash: all.password_hash.filter(|_| !self.password), rules, ..all }
@@ -75,10 +75,4 @@ impl OmittedFields {
             }
         }
     }
-}
-
-/// Returns whether a patch should carry a rule. Nothing is there to clear while older nodes run, and they could not
-/// read the patch.
-pub(super) fn is_worth_sending(state: &State, rule: &Rule) -> bool {
-    rule.is_set() || state.feature_level() >= rule.level()
 }

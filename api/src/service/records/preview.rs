@@ -258,7 +258,7 @@ impl Service {
 
     /// Returns the state after a command, once it has reached all members.
     async fn try_out(&self, mut state: State, command: Command) -> Result<State, ApiError> {
-        self.check_command(&command)?;
+        command.check_bounds()?;
         for release in self.releases(&command).await {
             state = apply_to_clone(&state, CommandId::Unnumbered, release).unwrap_or(state);
         }

@@ -1,31 +1,14 @@
 //! Normalizes the rules in a request as SFTPGo does. The state machine validates the result.
 
 use flotilla_auth::name;
-use flotilla_model::level::FTP_QUIRKS;
 use flotilla_model::{FilePatterns, Name, PORTAL_WORDS, PortalRight, Rule, Rules, TransferQuota};
 
 use super::record_input::cannot_change;
 use crate::error::ApiError;
-use crate::service::Service;
 use crate::service::request::{checks, request_context};
 
 /// The unit of transfer quotas in REST.
 pub(crate) const MIB: u64 = 1 << 20;
-
-impl Service {
-    /// Fails if some member could not read these rules.
-    pub(crate) fn require_readable(&self, rules: &Rules) -> Result<(), ApiError> {
-        if !rules.upload_mode.is_empty() {
-            self.require_feature_level(flotilla_model::level::UPLOAD_MODES, "an upload mode")
-        } else if rules.has_portal_rules() {
-            self.require_feature_level(flotilla_model::level::PORTAL, "the portal")
-        } else if rules.has_ftp_quirks() {
-            self.require_feature_level(FTP_QUIRKS, "a setting for an FTP client")
-        } else {
-            Ok(())
-        }
-    }
-}
 
 pub(super) fn normalize_all(rules: &Rules) -> Result<Rules, ApiError> {
     rules.all().into_iter().filter(Rule::is_set).map(normalize).collect()

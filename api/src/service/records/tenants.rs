@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use flotilla_model::command::{InspectedTenantChange, ReleaseHome, TenantChange, UserChange, WithFilesystem};
-use flotilla_model::level::REMEMBERS;
 use flotilla_model::{Command, CommandId, Root, State};
 
 use crate::error::{ApiError, Code};
@@ -67,7 +66,7 @@ impl Service {
         }
 
         let state = self.local_state();
-        let home = claimed_home(&state, &change.change).filter(|_| state.feature_level() >= REMEMBERS);
+        let home = claimed_home(&state, &change.change);
         let Some((home, core)) = home.zip(self.core.as_ref()) else { return Ok(Command::ChangeOfRole(change)) };
         let inspection = tokio::time::timeout(request_context::cap_timeout(INSPECTION_TIMEOUT), core.has_files(home));
         let Ok(Ok(has_files)) = inspection.await else {

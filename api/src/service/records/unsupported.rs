@@ -19,7 +19,7 @@ pub(super) fn check_change(state: &State, change: &UserChange) -> Result<(), Api
         UserChange::Delete(_) => return Ok(()),
     };
     if let Some(filters) = filters {
-        warn_if_locked(state, change.username(), filters);
+        warn_if_locked(change.username(), filters);
     }
     super::retention_changes::check_user(state, change)?;
     check_groups(state, change.username(), groups, |_| None)

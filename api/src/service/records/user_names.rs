@@ -57,11 +57,7 @@ pub(in crate::service) fn warn(caller: &Caller, before: &State, after: &State, u
 
     let automations = automations.join(", ");
     if !automations.is_empty() {
-        let effect = if after.feature_level() < flotilla_model::level::BOUND_NAMES {
-            "they apply to any user of that name until all nodes are upgraded"
-        } else {
-            "they apply to a new user of that name only after `automation update --adopt-user`"
-        };
+        let effect = "they apply to a new user of that name only after `automation update --adopt-user`";
         request_context::warn(format!("automations name the removed user {username} ({automations}): {effect}"));
     }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::{CreateUser, DeleteUser, ReplaceUser, UpdateUser, UserChange};
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{
     AccountId, LogIndex, Name, Referrer, RequestId, SealedSecret, State, User, UserPatch, UserSpec, Username, WallTime,
 };
@@ -331,7 +330,7 @@ fn replacement(
     omitted: &OmittedFields,
 ) -> UserChange {
     omitted.fill_groups(state, &username, &mut spec);
-    let omits_rules = state.feature_level() >= ACCOUNTS && (omitted.has_parts() || !omitted.names.is_empty());
+    let omits_rules = omitted.has_parts() || !omitted.names.is_empty();
     if !omitted.status && !omits_rules {
         return UserChange::Replace(ReplaceUser { username, expected_revision, spec, keep_password: omitted.password });
     }

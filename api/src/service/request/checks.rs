@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use flotilla_auth::Cidr;
 use flotilla_auth::name;
-use flotilla_model::level::DENIED_WEBDAV;
 use flotilla_model::{Filters, MemberOf, Membership, Name, Permission, Status};
 
 use crate::access::PERMISSIONS;
@@ -85,19 +84,13 @@ pub(in crate::service) fn folder(path: &str) -> Result<String, ApiError> {
     Ok(format!("/{}", names.join("/")))
 }
 
-pub(crate) fn filters(mut filters: Filters, feature_level: u32) -> Result<Filters, ApiError> {
-    // Older nodes would end a user's sessions when WebDAV is denied.
-    if feature_level < DENIED_WEBDAV {
-        filters.denied_protocols.retain(|name| name != WEBDAV);
-    }
-
+pub(crate) fn filters(filters: Filters) -> Result<Filters, ApiError> {
     let allowed_ip = networks("filters.allowed_ip", &filters.allowed_ip)?;
     let denied_ip = networks("filters.denied_ip", &filters.denied_ip)?;
-    let denied_login_methods =
-        crate::service::records::login_methods::normalize(filters.denied_login_methods, feature_level)?;
+    crate::service::records::login_methods::check_names(&filters.denied_login_methods)?;
     let served = Vec::from_iter(filters.denied_protocols.iter().filter(|name| *name != WEBDAV).cloned());
     one_of("filters.denied_protocols", &served, &crate::Protocol::FILTER_NAMES)?;
-    Ok(Filters { allowed_ip, denied_ip, denied_login_methods, ..filters })
+    Ok(Filters { allowed_ip, denied_ip, ..filters })
 }
 
 pub(in crate::service) fn one_of(field: &str, given: &[String], known: &[&str]) -> Result<(), ApiError> {

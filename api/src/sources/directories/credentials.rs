@@ -22,7 +22,7 @@ impl Round<'_> {
         let stored = self.user.and_then(|user| user.password_hash.clone());
         let keeps_stored = if self.answer.is_vouched {
             // A hook that checks only keys can take away no password but its own.
-            !self.may_give_password() || (given.is_none() && !self.last_credentials().has_password)
+            !self.answer.leaves_passwords || (given.is_none() && !self.last_credentials().has_password)
         } else {
             given.is_none() && !self.answer.is_whole
         };
@@ -51,7 +51,7 @@ impl Round<'_> {
     /// An answer without a list leaves the user's keys, because many hooks list them only at some logins. Removing them
     /// would end sessions and break a login in two steps. An empty answer no longer accepts them, as in SFTPGo.
     pub(super) fn hook_credentials(&self, keys: &mut Vec<String>) -> HookCredentials {
-        if !self.has_links() || !self.answer.checks_keys {
+        if !self.answer.checks_keys {
             return HookCredentials::default();
         }
         if !self.answer.is_whole {
@@ -68,7 +68,7 @@ impl Round<'_> {
         let has_password = self.answer.fields["password"].as_str().is_some_and(|text| !text.is_empty());
         HookCredentials {
             keys: (accepted != set_of(keys)).then(|| Vec::from_iter(accepted)),
-            has_password: has_password && self.may_give_password(),
+            has_password: has_password && self.answer.leaves_passwords,
         }
     }
 
@@ -76,9 +76,6 @@ impl Round<'_> {
     ///
     /// Without that, an entry that never had a key would revoke the row's. A key that the entry has lost still goes.
     pub(super) fn entry_credentials(&self, keys: &mut Vec<String>) -> HookCredentials {
-        if !self.has_links() {
-            return HookCredentials::default();
-        }
         if self.answer.fields["public_keys"].is_null() {
             let last = self.user.and_then(|user| self.state.last_answer(user)).map(|row| row.credentials.clone());
             return last.unwrap_or(HookCredentials { keys: Some(Vec::new()), has_password: false });
@@ -130,10 +127,6 @@ impl Round<'_> {
         // An offered certificate arrives as its bare key, so only the signed request can be checked.
         (self.question.may_be_certificate && user.rules.allow_certificates)
             || user.public_keys.iter().any(|line| PublicKey::parse_line(line).is_ok_and(|known| known == *key))
-    }
-
-    fn may_give_password(&self) -> bool {
-        self.answer.leaves_passwords && self.has_links()
     }
 
     fn last_credentials(&self) -> HookCredentials {

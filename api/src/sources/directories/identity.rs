@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use chrono::NaiveDateTime;
 use flotilla_auth::name;
-use flotilla_model::level::DIRECTORY_LINKS;
 use flotilla_model::{State, User, Username};
 
 use super::{Answer, Entry};
@@ -88,9 +87,8 @@ fn of_alias<'a>(state: &'a State, directory: &str, asked: &str, entry: &Entry) -
 /// name then.
 fn is_newer(state: &State, entry: &Entry, user: &User) -> bool {
     let last_login = state.activity(&user.username).last_login.max(user.created_at);
-    let can_be_linked = state.feature_level() >= DIRECTORY_LINKS && !entry.id.is_empty();
     let is_late = unix_ms(&entry.created).is_some_and(|created| created > last_login + CLOCK_SKEW_MS);
-    can_be_linked && is_late && state.last_answer(user).is_some()
+    !entry.id.is_empty() && is_late && state.last_answer(user).is_some()
 }
 
 /// Parses a time such as `20260131235959Z`.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
-use flotilla_model::level::{DIRECTORY_LINKS, SEPARATE_SOURCES};
 use flotilla_model::{
     AccountId, Command, CommandId, GroupSpec, HookCredentials, MappedGroups, Name, Rule, State, Status, User, UserSpec,
     Username, WallTime, merge,
@@ -244,7 +243,7 @@ impl Round<'_> {
 
     /// Returns the groups that a server gives in a completed answer. A hook has no groups of its own.
     fn mapped_groups(&self, completed: &UserSpec) -> Result<Option<MappedGroups>, ApiError> {
-        if self.bounds.is_hook || self.state.feature_level() < SEPARATE_SOURCES {
+        if self.bounds.is_hook {
             return Ok(None);
         }
 
@@ -315,14 +314,10 @@ impl Round<'_> {
         &self.answer.username
     }
 
-    pub fn has_links(&self) -> bool {
-        self.state.feature_level() >= DIRECTORY_LINKS
-    }
-
     /// Returns whether the answer adds nothing to the user's link.
     pub fn is_linked(&self) -> bool {
         let linked = self.state.linked_entry(&self.bounds.name, self.username());
-        !self.has_links() || self.answer.entry_id().is_none_or(|id| id == linked.unwrap_or_default())
+        self.answer.entry_id().is_none_or(|id| id == linked.unwrap_or_default())
     }
 
     /// Fails if the user may be a member of a group that could restrict it. A group with only folders cannot.
@@ -357,15 +352,11 @@ impl Round<'_> {
     ) -> Command {
         let (username, expected_revision) = (self.username().clone(), self.user.map(|user| user.revision));
         let answer = DirectoryAnswer { directory: self.bounds.name.clone(), username, expected_revision, spec, sealed };
-        Command::Directory(if self.has_links() {
-            let (entry, cases) = (self.answer.entry_id().map(String::from), name::cases(self.username()));
-            let identified = Box::new(IdentifiedAnswer { answer, entry, cases, credentials });
-            match mapped {
-                Some(mapped) => DirectoryCommand::Mapped(identified, mapped),
-                None => DirectoryCommand::Identified(identified),
-            }
-        } else {
-            DirectoryCommand::Answer(Box::new(answer))
+        let entry = self.answer.entry_id().map(String::from);
+        let identified = Box::new(IdentifiedAnswer { answer, entry, cases: name::cases(self.username()), credentials });
+        Command::Directory(match mapped {
+            Some(mapped) => DirectoryCommand::Mapped(identified, mapped),
+            None => DirectoryCommand::Identified(identified),
         })
     }
 

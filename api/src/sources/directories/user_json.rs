@@ -45,7 +45,7 @@ impl DirectoryLogins<'_> {
         };
         overlay(&mut user, &answer.fields);
         if let Some(filters) = user.get_mut("filters").and_then(Value::as_object_mut) {
-            narrow_portal(state, filters);
+            narrow_portal(filters);
             filters.retain(|name, _| !IGNORED_FILTERS.contains(&name.as_str()));
             // An answer cannot set a secret, and one that demands codes must not let the user in without them.
             if filters.remove("totp_config").is_some_and(|codes| codes["enabled"] == true) {
@@ -64,14 +64,12 @@ impl DirectoryLogins<'_> {
 }
 
 /// Closes those parts of the portal that the answer restricts in a way that is not served. Other logins stay open.
-fn narrow_portal(state: &State, filters: &mut serde_json::Map<String, Value>) {
+fn narrow_portal(filters: &mut serde_json::Map<String, Value>) {
     let given = filters.remove("web_client").and_then(|list| list.as_array().cloned()).unwrap_or_default();
     let known =
         given.iter().map(|one| one.as_str().filter(|one| WEB_CLIENT_DENIALS.contains(one)).unwrap_or("write-disabled"));
     let denials = Vec::from_iter(known.chain(denials_for_limits(filters)));
-    if state.feature_level() >= flotilla_model::level::PORTAL {
-        filters.insert("web_client".into(), json!(denials));
-    }
+    filters.insert("web_client".into(), json!(denials));
 }
 
 /// Returns the entries of `web_client` that close what the unserved limits among these filters restrict.

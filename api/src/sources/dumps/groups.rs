@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{FolderSpec, GroupSpec, Mount, RecordKind, State};
 use serde_json::Value;
 
@@ -38,7 +37,7 @@ pub(super) fn parse(
     };
     let spec = match activates || !is_local(&input.filesystem) {
         true => service.group_spec(&state, &name, input)?,
-        false => dormant_group(&state, &input)?,
+        false => dormant_group(&input)?,
     };
     Ok((name, (spec, omitted)))
 }
@@ -49,8 +48,7 @@ fn can_take_effect(service: &Service, state: &State, folders: &[Row<FolderSpec>]
         let folder = dumped.or_else(|| state.record::<FolderSpec>(&mount.folder).map(|row| &row.spec));
         folder.is_some_and(|folder| folder.root.is_some() || service.root_of(&folder.mapped_path).is_ok())
     };
-    state.feature_level() >= ACCOUNTS
-        && (group.home_dir.is_empty() || service.root_of(&group.home_dir).is_ok())
+    (group.home_dir.is_empty() || service.root_of(&group.home_dir).is_ok())
         && group.rules.mounts.iter().all(is_mountable)
         && lie_apart(&group.rules.mounts)
 }

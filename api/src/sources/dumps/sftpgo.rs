@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use flotilla_auth::name;
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{FolderSpec, GroupSpec, State, User};
 use flotilla_sftpgo::{Choices, GroupOrder, Installation, Records};
 use serde_json::{Value, json};
@@ -37,10 +36,6 @@ impl DumpInput {
         options: &LoadOptions,
     ) -> Result<Vec<String>, ApiError> {
         let (state, is_own) = (service.local_state(), !self.left_out.is_null());
-        // Below this level no group, folder or rule has an effect.
-        if state.feature_level() < ACCOUNTS {
-            return Ok(Vec::new());
-        }
         let mut installation = self.installation(service, caller, &state, options);
         if let Some(why) = installation.hold() {
             return Err(refused("event_rules", why));

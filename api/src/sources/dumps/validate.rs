@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_auth::name;
 use flotilla_model::command::{CreateUser, Put, WriteCondition};
-use flotilla_model::level::SEPARATE_SOURCES;
 use flotilla_model::{
     AdminSpec, BanSpec, Command, FolderSpec, GroupSpec, HTTP, Name, RoleSpec, State, UserSpec, Username,
 };
@@ -67,12 +66,9 @@ impl ValidatedDump {
             groups,
             users: parse_users(service, loading, body.users).await?,
             admins: parse_records(service, loading, body.admins).await?,
-            ip_lists: parse_ip_lists(service, loading, body.ip_lists)?,
+            ip_lists: parse_ip_lists(loading, body.ip_lists)?,
             directory_groups: super::directory_groups::parse(body.directory_groups.unwrap_or_default())?,
         };
-        if !dump.directory_groups.is_empty() {
-            service.require_feature_level(SEPARATE_SOURCES, "a dump with directory_groups")?;
-        }
         // The users of Flotilla's own dump get the rights that they had before.
         if is_own {
             dump.omit_no_rules();
@@ -82,7 +78,7 @@ impl ValidatedDump {
                 omitted.password &= !Importer::new(service).drop_unused_password(&mut user.record);
             }
         }
-        dump.check_rules(service)?;
+        dump.check_rules()?;
         dump.complete_folders(&service.local_state())?;
         Ok(dump)
     }
@@ -97,18 +93,18 @@ impl ValidatedDump {
     }
 
     /// Refuses the rules that the state machine would refuse only after a part of the dump is written.
-    fn check_rules(&self, service: &Service) -> Result<(), ApiError> {
+    fn check_rules(&self) -> Result<(), ApiError> {
         for (at, (name, (spec, _))) in self.roles.iter().enumerate() {
             let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
-            service.check_command(&Command::PutRole(put)).map_err(|error| in_row("roles", at, error))?;
+            Command::PutRole(put).check_bounds().map_err(|refusal| in_row("roles", at, refusal.into()))?;
         }
         for (at, (name, (spec, _))) in self.groups.iter().enumerate() {
             let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
-            service.check_command(&Command::PutGroup(put)).map_err(|error| in_row("groups", at, error))?;
+            Command::PutGroup(put).check_bounds().map_err(|refusal| in_row("groups", at, refusal.into()))?;
         }
         for (at, (name, user, _)) in self.users.iter().enumerate().filter(|(_, row)| !row.1.record.rules.is_empty()) {
             let create = CreateUser { username: name.clone(), spec: user.record.clone() };
-            service.check_command(&Command::CreateUser(create)).map_err(|error| in_row("users", at, error))?;
+            Command::CreateUser(create).check_bounds().map_err(|refusal| in_row("users", at, refusal.into()))?;
         }
         Ok(())
     }
@@ -133,7 +129,7 @@ impl ValidatedDump {
         let state = service.local_state();
         let groups = BTreeMap::from_iter(self.groups.iter().map(|(name, (spec, _))| (name, spec)));
         self.users.iter().enumerate().try_for_each(|(at, (name, user, _))| {
-            crate::service::records::login_methods::warn_if_locked(&state, name, &user.record.filters);
+            crate::service::records::login_methods::warn_if_locked(name, &user.record.filters);
             check_groups(&state, name, &user.record.groups, |group| groups.get(group).copied())
                 .map_err(|error| in_row("users", at, error))
         })
@@ -235,7 +231,7 @@ async fn parse_users(
     Ok(read)
 }
 
-fn parse_ip_lists(service: &Service, loading: &LoadGuard, rows: Option<Vec<Value>>) -> Result<Vec<ListRow>, ApiError> {
+fn parse_ip_lists(loading: &LoadGuard, rows: Option<Vec<Value>>) -> Result<Vec<ListRow>, ApiError> {
     let mut read = std::collections::BTreeMap::new();
     for (at, row) in rows.into_iter().flatten().enumerate() {
         loading.checked_one();
@@ -246,7 +242,6 @@ fn parse_ip_lists(service: &Service, loading: &LoadGuard, rows: Option<Vec<Value
             crate::service::request::request_context::warn(text.into());
             continue;
         }
-        service.require_feature_level(flotilla_model::level::ACCOUNTS, "a block or safe list")?;
         let (range, spec) = entry.parse().map_err(of_row)?;
         // SFTPGo can hold one range under several spellings.
         let differ = || of_row(ApiError::field("ipornet", format_args!("{range} has two entries that differ")));

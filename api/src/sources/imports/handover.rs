@@ -1,7 +1,6 @@
 //! Finds the imported groups that their users' LDAP servers map too, and hands them to those servers.
 
 use flotilla_model::command::RunStep;
-use flotilla_model::level::IMPORTED_HOMES;
 use flotilla_model::{Name, State, User};
 use flotilla_proto::admin::v1::hand_over_groups_response::Membership;
 
@@ -43,7 +42,6 @@ impl Importer<'_> {
         }
 
         if !steps.is_empty() {
-            self.service.require_feature_level(IMPORTED_HOMES, "handing groups to a directory")?;
             self.advance_run(caller, source, 0, steps).await?;
         }
         Ok(memberships)

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_model::command::{AdvanceRun, RunStep};
-use flotilla_model::level::SINGLE_OWNERS;
 use flotilla_model::{Command, DroppedEdits, LogIndex, Name, State, User, UserSpec};
 use flotilla_proto::admin::v1::list_imported_response::Edits;
 
@@ -39,8 +38,6 @@ impl Importer<'_> {
     }
 
     pub(crate) async fn set_owner(&self, caller: &Caller, source: &Name, owns: bool) -> Result<(), ApiError> {
-        self.service.require_feature_level(SINGLE_OWNERS, "a source that owns its users")?;
-
         let step = RunStep::OwnUsers(owns);
         self.propose(caller, Command::AdvanceRun(AdvanceRun { source: source.clone(), run: 0, step })).await?.reply?;
         Ok(())

@@ -1,7 +1,6 @@
 //! Plans and stores the roles, folders, groups and address list entries of an import.
 
 use flotilla_model::command::{AdvanceRun, GroupChange, RunStep};
-use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, REMOVES_LIST_ENTRIES};
 use flotilla_model::{
     BanSpec, Cidr, Command, CommandOutput, FolderSpec, GroupSpec, ImportState, ImportedRecord, LogIndex, Name, NodeId,
     Phase, RecordKey, Refusal, Rule, State, WallTime,
@@ -20,7 +19,6 @@ use crate::service::records::preview::{flaws_of_folder, flaws_of_group};
 
 impl Importer<'_> {
     pub(super) fn imported_record(&self, state: &State, given: &ImportRecord) -> Result<ImportedRecord, ApiError> {
-        self.service.require_feature_level(ACCOUNTS, "an import of records other than users")?;
         let json = self.unsealed_row(&given.json)?;
         let text = |field: &str| json[field].as_str().unwrap_or_default().to_owned();
         Ok(match given.kind.as_str() {
@@ -37,7 +35,6 @@ impl Importer<'_> {
             "group" => {
                 let (name, input) = crate::group_of_json(&json.to_string())?;
                 let mut spec = self.service.group_spec(state, &name, input)?;
-                self.service.require_readable(&spec.rules)?;
                 // SFTPGo's groups have no retention, so an admin's stays, as it does in a load.
                 if json["user_settings"]["filters"]["retention"].is_null()
                     && let Some(stored) = state.record::<GroupSpec>(&name)
@@ -105,7 +102,6 @@ impl Importer<'_> {
         } else {
             codec::decode(&given.narrowing).map_err(|error| ApiError::field("narrowing", error))?
         };
-        self.service.require_feature_level(IMPORT_REVOCATIONS, "a merge of a group")?;
 
         let stored = || state.record::<GroupSpec>(&change.name).map(|row| row.spec.clone());
         let group = state.preview_group_change(source, &change).or_else(stored).unwrap_or_default();
@@ -154,7 +150,6 @@ impl Importer<'_> {
                 let (step, record) = self.record_step(source, given)?;
                 (record.key(), self.import_record(caller, source, run, step, record, given.revision).await?)
             } else {
-                self.service.require_feature_level(REMOVES_LIST_ENTRIES, "the removal of an address list entry")?;
                 let range: Cidr =
                     given.removed_range.parse().map_err(|error| ApiError::field("removed_range", error))?;
                 let step = RunStep::RemoveListEntry { range, revision: given.revision };

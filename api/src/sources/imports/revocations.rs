@@ -2,7 +2,6 @@
 
 use flotilla_auth::name;
 use flotilla_model::command::{ImportedUser, LostCredentials};
-use flotilla_model::level::IMPORT_REVOCATIONS;
 use flotilla_model::{PlannedRound, Unapplied, User, Username, codec};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Credentials;
@@ -94,7 +93,7 @@ pub(super) fn note_waiting_row(
 
 /// Checks the user of a row, as if the row were imported.
 pub(super) fn check_imported(round: &PlannedRound, row: &ImportedUser, merges: bool) -> Option<v1::RevocationCheck> {
-    let user = user_of_source(round, &row.username).filter(|_| round.trial.feature_level() >= IMPORT_REVOCATIONS)?;
+    let user = user_of_source(round, &row.username)?;
     check_message(round, user, round.check_imported(user, row, merges))
 }
 

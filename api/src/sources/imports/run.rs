@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cluster::SubmitOutcome;
 use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep, UserSecrets};
-use flotilla_model::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS, SEPARATE_SOURCES};
 use flotilla_model::{
     Command, CommandId, CommandOutput, ImportFailure, LogIndex, Name, NodeId, Refusal, Source, State, Username,
     WallTime,
@@ -87,12 +86,6 @@ impl Importer<'_> {
         run: LogIndex,
         steps: Vec<RunStep>,
     ) -> Result<StepsOutcome, ApiError> {
-        if steps.iter().any(|step| matches!(step, RunStep::Merge { .. } | RunStep::Revoke { .. })) {
-            self.service.require_feature_level(MERGES_IMPORTS, "a merge or a revocation")?;
-        }
-        if steps.iter().any(RunStep::needs_revocations) {
-            self.service.require_feature_level(IMPORT_REVOCATIONS, "a suspension or a revocation of rights")?;
-        }
         let misfits = case_conflicts(&self.service.local_state(), source, &steps);
         if !misfits.is_empty() {
             return Ok(StepsOutcome { misfits, ..StepsOutcome::default() });
@@ -128,7 +121,7 @@ impl Importer<'_> {
         let (state, failure) =
             (self.service.local_state(), &failure[..failure.floor_char_boundary(ImportFailure::MAX_REASON_BYTES)]);
         let is_known = state.import_failure(source).map_or("", |known| known.reason.as_str()) == failure;
-        if is_known || state.source(source).is_none() || state.feature_level() < MERGES_IMPORTS {
+        if is_known || state.source(source).is_none() {
             return Ok(());
         }
         let step = RunStep::Report { failure: (!failure.is_empty()).then(|| failure.to_owned()) };
@@ -149,7 +142,7 @@ impl Importer<'_> {
             Some(left_ms) => period_ms > 0 && (silence_ms..silence_ms.saturating_mul(3)).contains(&left_ms),
             None => period_ms == 0,
         };
-        if is_known || state.source(source).is_none() || state.feature_level() < IMPORT_REVOCATIONS {
+        if is_known || state.source(source).is_none() {
             return Ok(());
         }
 
@@ -169,7 +162,7 @@ impl Importer<'_> {
         let state = self.service.local_state();
         let known = state.source_directory(source).map(|row| (row.directory.as_str(), row.has_waiting_rows));
         let is_known = known.unwrap_or_default() == (directory.as_str(), has_waiting_rows);
-        if is_known || state.source(source).is_none() || state.feature_level() < SEPARATE_SOURCES {
+        if is_known || state.source(source).is_none() {
             return Ok(());
         }
 
@@ -191,7 +184,7 @@ impl Importer<'_> {
             Some(known) => known.directory == directory && known.names == names,
             None => names.is_empty(),
         };
-        if is_known || state.source(source).is_none() || state.feature_level() < SEPARATE_SOURCES {
+        if is_known || state.source(source).is_none() {
             return Ok(());
         }
 
@@ -211,7 +204,7 @@ impl Importer<'_> {
 
 pub(super) const CHANGED: &str = "it was changed or deleted here";
 
-/// Prefers the step that every feature level has.
+/// Prefers the step without secrets, which is smaller.
 fn staging_step(users: Vec<(ImportedUser, UserSecrets)>) -> RunStep {
     if users.iter().any(|(_, secrets)| secrets != UserSecrets::NONE) {
         return RunStep::StageWith(users);

@@ -10,7 +10,7 @@ use crate::error::{ApiError, Code};
 pub(super) const TOTP: &str = "/filters/totp_config";
 /// The parts of a row that hold secrets. A store is sealed whole, so nobody can send its keys to another address.
 const SECRET_PARTS: [&str; 3] = ["/filesystem", "/user_settings/filesystem", TOTP];
-/// The row's field for the sealed parts. Older nodes refuse it as unknown.
+/// The row's field for the sealed parts.
 const FIELD: &str = "sealed_secrets";
 const SEALED_AS: &str = "import-plan";
 
@@ -62,8 +62,7 @@ impl Importer<'_> {
         let protocols: Vec<String> =
             serde_json::from_value(config["protocols"].clone()).map_err(|_| refuse("it lists no protocols"))?;
         // Every enrolment holds for the portal too.
-        let keeps_http =
-            protocols.len() == 1 && self.service.local_state().feature_level() >= flotilla_model::level::PORTAL;
+        let keeps_http = protocols.len() == 1;
         let protocols = Vec::from_iter(protocols.into_iter().filter(|name| name != "HTTP" || keeps_http));
         if protocols.is_empty() {
             return Ok(None);

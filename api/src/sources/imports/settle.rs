@@ -1,7 +1,6 @@
 //! Completes the users of SFTPGo with what only a node knows. Imports and loads of dumps both use it.
 
 use flotilla_auth::name;
-use flotilla_model::level::FTP_QUIRKS;
 use flotilla_model::{Name, State, UserSpec};
 use flotilla_sftpgo::Stored;
 use serde_json::Value;
@@ -81,7 +80,7 @@ impl Importer<'_> {
 pub(crate) fn settle_ascii(state: &State, source: Option<&Name>, json: &mut Value, for_new: &str) -> bool {
     let Ok(username) = name::username(json["username"].as_str().unwrap_or_default()) else { return false };
     let mode = match state.user(&username) {
-        None if for_new != "off" && state.feature_level() >= FTP_QUIRKS => for_new.to_owned(),
+        None if for_new != "off" => for_new.to_owned(),
         Some(user) if source.is_some_and(|source| state.follows_source(source, &username)) => {
             state.imported_spec(user).rules.ftp_ascii.clone()
         }

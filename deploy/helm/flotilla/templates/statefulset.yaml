@@ -83,8 +83,6 @@ spec:
               export FLOTILLA_SHARED={{ if $hasShare }}/srv/flotilla{{ end }}
               export FLOTILLA_JOIN_TOKEN_FILE=/join/pod-$ordinal
               export FLOTILLA_NODE__NAME=$HOSTNAME
-              # With this key the node names the members beyond `replicas`. An image of 0.4.0 would refuse it.
-              if flotilla join --help | grep -q join.secret_file; then export FLOTILLA_JOIN__NAMES_FILE=/etc/flotilla/names; fi
               {{- if (.Values.ftp).enabled }}
               first=$(({{ .Values.ftp.firstPassivePort }} + ordinal * {{ .Values.ftp.portsPerPod }}))
               export FLOTILLA_FTP__PASSIVE_PORTS=$first-$((first + {{ .Values.ftp.portsPerPod }} - 1))
@@ -94,11 +92,12 @@ spec:
           env:
             - name: FLOTILLA_JOIN_WAIT
               value: "86400"
+            # With this key the node names the members beyond `replicas`.
+            - name: FLOTILLA_JOIN__NAMES_FILE
+              value: /etc/flotilla/names
             {{- if or $joinSecret (not $hasShare) }}
             - name: FLOTILLA_JOIN__CONTACTS
               value: '["{{ include "flotilla.name" . }}-peers:8082"]'
-            - name: FLOTILLA_JOIN__NAMES_FILE
-              value: /etc/flotilla/names
             {{- else }}
             - name: FLOTILLA_OTHER_NODES
               value: {{ include "flotilla.name" . }}-peers:8081

@@ -7,26 +7,6 @@ use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescr
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value};
 use tower::BoxError;
 
-/// The fields that an older node may ignore, each with its message. Every other field that is set must be known.
-const DISPENSABLE: [(&str, &str); 13] = [
-    // The node then reads with a quorum.
-    ("ListEventsRequest", "consistency"),
-    ("ListHeldAddressesRequest", "consistency"),
-    ("ListRefusedLoginsRequest", "consistency"),
-    // The command finds out whether the node applies these, and adapts.
-    ("ListEventsRequest", "newest_first"),
-    ("ListEventsRequest", "before"),
-    ("JudgeRowsRequest", "ftp_ascii"),
-    // The command sets these unasked. Without them it works as in the node's own version.
-    ("ListEventsRequest", "allow_short_page"),
-    ("ListEventsRequest", "allow_missing"),
-    ("ListSessionsRequest", "with_activity"),
-    ("ListImportedRequest", "added_by_index"),
-    ("JudgeRowsRequest", "merges"),
-    ("JudgeRowsRequest", "tried_logins"),
-    ("PutBanRequest", "add"),
-];
-
 /// A method, message or enum that a call uses.
 pub(super) struct Need {
     /// The full name.
@@ -50,10 +30,8 @@ pub(super) fn of_call(path: &str, request: &[u8]) -> Result<Vec<Need>, BoxError>
 fn add_message(needs: &mut Vec<Need>, message: &DynamicMessage) {
     let parent = message.descriptor();
     for (field, value) in message.fields() {
-        if !DISPENSABLE.contains(&(parent.name(), field.name())) {
-            add(needs, parent.full_name(), field.number() as i32, field.name());
-            add_value(needs, &field.kind(), value);
-        }
+        add(needs, parent.full_name(), field.number() as i32, field.name());
+        add_value(needs, &field.kind(), value);
     }
 }
 

@@ -102,22 +102,9 @@ impl Filter {
         self.since > Some(0) || !["", CHANGES].contains(&self.resume_token().as_str())
     }
 
-    /// Returns whether only a node that knows parts of names can answer.
-    pub(super) fn needs_parts(&self) -> bool {
-        self.name_part.is_some() || self.group.is_some()
-    }
-
-    /// Returns the part of the filter that an older node applies. It ignores the rest.
-    pub(super) fn on_old_node(&self) -> Filter {
-        Filter {
-            name: None,
-            name_part: None,
-            group: None,
-            link: None,
-            kind: Vec::new(),
-            status: None,
-            address: None,
-            ..self.clone()
-        }
+    /// Returns whether the filter has an option with which a listing begins at the oldest event.
+    pub(super) fn reads_forwards(&self) -> bool {
+        let has_start = self.since.is_some() || self.resume.is_some() || self.times != Times::default();
+        has_start || self.changes || self.user.is_some() || self.path.is_some()
     }
 }

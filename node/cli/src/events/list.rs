@@ -7,7 +7,7 @@ use clap::Args;
 use flotilla_proto::admin::v1;
 
 use super::printer::{Printer, write};
-use super::{Filter, gaps, old_node_error, row};
+use super::{Filter, gaps, row};
 use crate::connect::Client;
 use crate::failure::CliError;
 use crate::output::{Format, Output};
@@ -36,20 +36,13 @@ pub struct ListArgs {
     /// Adds the changes of the groups that --user was a member of at the time.
     #[arg(long, requires = "user", conflicts_with = "follow")]
     pub with_groups: bool,
-    /// Like `with_groups`, but an older node may answer without them.
-    #[arg(skip)]
-    pub prefers_groups: bool,
 }
 
 impl ListArgs {
     fn is_newest_first(&self) -> bool {
         let plain = ListArgs { stale: self.stale, ..ListArgs::default() };
-        let has_only_new_options = *self != plain && self.filter.on_old_node() == Filter::default();
-        self.newest_first || has_only_new_options && !self.follow
-    }
-
-    fn needs_new_node(&self) -> bool {
-        self.is_newest_first() || self.filter.on_old_node() != self.filter
+        let is_search = *self != plain && !self.filter.reads_forwards();
+        self.newest_first || is_search && !self.follow
     }
 
     /// Returns whether only the last [`TAIL_EVENTS`] are listed.
@@ -67,7 +60,7 @@ pub(crate) async fn list(
     out: &mut impl Write,
 ) -> Result<Output, CliError> {
     arguments.filter.times.warn_if_empty();
-    let mut pages = Pages::open(client, arguments).await?;
+    let mut pages = Pages::new(client, arguments);
     let mut printer = Printer::new(format, out);
     if arguments.is_tail() && !arguments.newest_first {
         printer.add(pages.tail().await?)?;
@@ -85,7 +78,7 @@ pub(crate) async fn list(
             pages.found
         ));
     }
-    if let Some(search) = pages.request.search.filter(|search| !pages.is_old_node && is_about_files(search)) {
+    if let Some(search) = pages.request.search.filter(is_about_files) {
         output.notes.extend(gaps::doubts(client, &search, arguments.stale).await?);
     }
     gaps::report(output, pages.found == 0, &pages.missing)
@@ -108,8 +101,11 @@ pub(super) async fn follow(
     out: &mut impl Write,
 ) -> Result<Output, CliError> {
     arguments.filter.times.warn_if_empty();
-    let (filter, node) = (&arguments.filter, probe(client, arguments).await?);
-    let since = filter.since.or(filter.changes.then_some(node.last));
+    let filter = &arguments.filter;
+    let since = match filter.since {
+        None if filter.changes => Some(last_event(client).await?),
+        since => since,
+    };
     let request = v1::WatchEventsRequest {
         since,
         resume_token: filter.resume_token(),
@@ -130,45 +126,16 @@ pub(super) async fn follow(
     Ok(Output::from_notes(Vec::new()))
 }
 
-/// The facts about a node that a search needs.
-struct Probe {
-    is_old: bool,
-    knows_groups: bool,
-    last: u64,
-    compacted_through: u64,
-}
-
-/// Asks for the events before the first. Only a node that ignores the newer fields returns one. Fails if such a node
-/// would ignore any of the arguments.
-async fn probe(client: &Client, arguments: &ListArgs) -> Result<Probe, CliError> {
-    let request = v1::ListEventsRequest {
-        page_size: 1,
-        newest_first: true,
-        before: 1,
-        consistency: consistency(arguments.stale),
-        ..Default::default()
-    };
-    let page = client.events().list_events(request).await?.into_inner();
-    let is_old = !page.events.is_empty();
-    if is_old && arguments.needs_new_node() || !page.knows_parts && arguments.filter.needs_parts() {
-        return Err(old_node_error());
-    }
-    Ok(Probe { is_old, knows_groups: page.knows_parts, last: page.last, compacted_through: page.compacted_through })
-}
-
-/// Fails if the node would ignore a part of an export's filter.
-pub(super) async fn require_known(client: &Client, filter: &Filter) -> Result<(), CliError> {
-    if filter.needs_parts() {
-        probe(client, &ListArgs { filter: filter.clone(), ..ListArgs::default() }).await?;
-    }
-    Ok(())
+/// Returns the number of the newest event, by asking for the events before the first.
+async fn last_event(client: &Client) -> Result<u64, CliError> {
+    let request = v1::ListEventsRequest { page_size: 1, newest_first: true, before: 1, ..Default::default() };
+    Ok(client.events().list_events(request).await?.into_inner().last)
 }
 
 /// The pages of one search.
 struct Pages<'a> {
     client: &'a Client,
     request: v1::ListEventsRequest,
-    is_old_node: bool,
     limit: usize,
     found: usize,
     has_more: bool,
@@ -176,8 +143,8 @@ struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    async fn open(client: &'a Client, arguments: &ListArgs) -> Result<Self, CliError> {
-        let (filter, node) = (&arguments.filter, probe(client, arguments).await?);
+    fn new(client: &'a Client, arguments: &ListArgs) -> Self {
+        let filter = &arguments.filter;
         let mut limit = arguments.limit.map_or(usize::MAX, NonZeroUsize::get);
         let mut request = v1::ListEventsRequest {
             since: filter.since.unwrap_or_default(),
@@ -185,18 +152,16 @@ impl<'a> Pages<'a> {
             search: filter.search(),
             newest_first: arguments.is_newest_first(),
             allow_short_page: true,
-            with_groups: arguments.with_groups || arguments.prefers_groups && node.knows_groups,
+            with_groups: arguments.with_groups,
             allow_missing: !filter.is_resumed(),
             consistency: consistency(arguments.stale),
             ..Default::default()
         };
-        // An older node can read only forwards.
-        if arguments.is_tail() && !node.is_old {
-            (request.newest_first, limit) = (true, TAIL_EVENTS);
-        } else if arguments.is_tail() && !filter.changes {
-            request.since = node.compacted_through.max(node.last.saturating_sub(TAIL_EVENTS as u64));
+        if arguments.is_tail() {
+            request.newest_first = true;
+            limit = TAIL_EVENTS;
         }
-        Ok(Pages { client, request, is_old_node: node.is_old, limit, found: 0, has_more: true, missing: Vec::new() })
+        Pages { client, request, limit, found: 0, has_more: true, missing: Vec::new() }
     }
 
     async fn next(&mut self) -> Result<Option<Vec<v1::Event>>, CliError> {
@@ -211,7 +176,7 @@ impl<'a> Pages<'a> {
         } else {
             (self.request.since, self.request.resume_token) = (0, page.resume_token);
         }
-        self.has_more = page.more || self.is_old_node && page.events.len() == size;
+        self.has_more = page.more;
         self.found += page.events.len();
         self.missing.extend(page.missing);
         self.missing.dedup();
@@ -227,27 +192,5 @@ impl<'a> Pages<'a> {
             tail.drain(..tail.len().saturating_sub(TAIL_EVENTS));
         }
         Ok(tail)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::FromArgMatches;
-
-    use super::*;
-
-    #[test]
-    fn an_older_node_is_refused_only_for_what_it_would_ignore() {
-        let is_refused = |words: &str| {
-            let command = ListArgs::augment_args(clap::Command::new("events").no_binary_name(true));
-            let matches = command.try_get_matches_from(words.split_whitespace()).unwrap();
-            ListArgs::from_arg_matches(&matches).unwrap().needs_new_node()
-        };
-        for words in ["", "-f", "--changes", "--since 0", "--user a --path /in --from 2h --limit 1"] {
-            assert!(!is_refused(words), "{words}");
-        }
-        for words in ["--name a", "--kind upload -f", "--status ok", "--address ::1", "--newest-first"] {
-            assert!(is_refused(&format!("--user a {words}")), "{words}");
-        }
     }
 }

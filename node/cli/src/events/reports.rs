@@ -6,7 +6,7 @@ use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
 use super::printer::write;
-use super::{Filter, Times, gaps, new_call_error, row};
+use super::{Filter, Times, gaps, row};
 use crate::connect::Client;
 use crate::failure::CliError;
 use crate::output::Output;
@@ -28,7 +28,7 @@ pub(super) async fn file(
         until_time: until.unwrap_or_default(),
         consistency: consistency(stale),
     };
-    let life = client.events().get_file_life(request).await.map_err(new_call_error)?.into_inner();
+    let life = client.events().get_file_life(request).await?.into_inner();
     let mut output = row::output(&life.events);
     if life.truncated {
         output = output.with_note("the file has more events than these: `flotilla events --name NAME` lists them");
@@ -54,7 +54,7 @@ pub(super) async fn totals(
         until_time,
         consistency: consistency(stale),
     };
-    let mut parts = client.events().list_totals(request).await.map_err(new_call_error)?.into_inner();
+    let mut parts = client.events().list_totals(request).await?.into_inner();
     let (mut rows, mut missing) = (Vec::new(), Vec::new());
     while let Some(part) = parts.message().await? {
         rows.extend(part.totals.iter().map(total_row));
@@ -81,7 +81,7 @@ pub(super) async fn export(
     filter.times.warn_if_empty();
     let (since, resume_token) = (filter.since.unwrap_or_default(), filter.resume_token());
     let request = v1::ExportEventsRequest { search: filter.search(), format, since, resume_token };
-    let mut parts = client.events().export_events(request).await.map_err(new_call_error)?.into_inner();
+    let mut parts = client.events().export_events(request).await?.into_inner();
     let (mut events, mut missing) = (0, Vec::new());
     let incomplete = |status: tonic::Status| CliError::from(status).with_advice("the export is incomplete");
     while let Some(part) = parts.message().await.map_err(incomplete)? {

@@ -65,7 +65,7 @@ async fn one_round(
     };
     let outcome = round::run(job, &mut link, name_rows).await;
 
-    // An older node cannot record this. Any other failure shows as a stopped import.
+    // A failure here shows as a stopped import.
     let _ = link.expect_rounds(&job.name, Some(pause.saturating_add(begun.elapsed()))).await;
     outcome
 }

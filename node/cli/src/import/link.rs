@@ -101,7 +101,21 @@ impl RetryingClient {
         Ok(self.call(async |mut node| node.list_sources(v1::ListSourcesRequest {}).await).await?.sources)
     }
 
-    /// Tells the cluster how a source's round has ended. An older node cannot record that, so errors are ignored.
+    /// Asks what a plan of `source` builds on.
+    pub async fn prepare_plan(&mut self, source: &str) -> Result<v1::PreparePlanResponse, CliError> {
+        let request = v1::PreparePlanRequest { source: source.into() };
+        let prepared = self.call(async |mut node| node.prepare_plan(request.clone()).await).await?;
+
+        // A node of an earlier release answers below the floor too. Its cluster would not revoke all that a plan says.
+        if !prepared.allows_owners {
+            return Err(CliError::conflict(
+                "this cluster is too old for this program's imports: upgrade all its nodes",
+            ));
+        }
+        Ok(prepared)
+    }
+
+    /// Tells the cluster how a source's round has ended. Errors are ignored, because the round has its own.
     pub async fn report_round(&mut self, source: &str, failure: Option<&CliError>) {
         let _ = self.record_round(source, failure).await;
     }

@@ -6,14 +6,13 @@ use std::path::PathBuf;
 use flotilla_model::DeletedRows;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Logins;
-use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Ownership, Plan, PlanHeader, Verdict, Writer, folder_of};
 use flotilla_sql_import::row::{DELETED, Outcome, Row};
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
 use flotilla_sql_import::survey::{RowIndex, Survey};
-use flotilla_sql_import::{ClusterFacts, Layout, columns};
+use flotilla_sql_import::{Layout, columns};
 use futures::{StreamExt, TryStreamExt};
 
 use super::deleted::AtSource;
@@ -59,15 +58,9 @@ impl Job<'_> {
         let (name, options) = (self.name.as_str(), self.options);
         let mut trials = SpotChecks::new(options)?;
         let master_key = MasterKey::read(options.master_key_file.as_deref())?;
-        let prepared =
-            link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
-        // No release that lacks merges stores an ASCII mode. Revocations do not depend on it.
-        let wants_ascii = self.mapping.ftp_ascii.as_ref().is_some_and(|mode| mode != "off");
-        if wants_ascii && !prepared.merges && scope == Scope::Everything {
-            return Err(CliError::conflict("--ftp-ascii needs this version on every node: finish the upgrade first"));
-        }
+        let prepared = link.prepare_plan(name).await?;
 
-        let ownership = self.ownership(&prepared, scope)?;
+        let ownership = self.ownership(&prepared, scope);
         let begins_to_own = ownership.is_some_and(|ownership| ownership.is_new);
         let mut edits = if begins_to_own { DroppedEdits::fetch(link, name).await? } else { DroppedEdits::default() };
         let mut directories = DirectoryNotes::new(self.tried_logins(scope));
@@ -83,46 +76,25 @@ impl Job<'_> {
         }
 
         let mut bar = ProgressBar::new(format!("plan of {name}"));
-        let cluster = ClusterFacts { login_hooks: prepared.login_hooks, settles: prepared.merges };
-        let (seen, rows) = survey.finish(&mut layout, &cluster)?;
+        let (seen, rows) = survey.finish(&mut layout, &prepared.login_hooks)?;
 
         let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
         // Flotilla's own dump has each user's ASCII mode.
         let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
-        let (mut hold, mut revocations) = (
-            layout.hold.take(),
-            Revocations::new(&base, &mapping, options, prepared.log_index, prepared.merges, prepared.revokes_rights),
-        );
+        let mut hold = layout.hold.take();
+        let mut revocations = Revocations::new(&base, &mapping, options, prepared.log_index);
         revocations.begins_to_own = begins_to_own;
-        revocations.holds_directories = prepared.holds_directories;
-        if prepared.holds_directories {
-            revocations.directory = mapping.directory().into();
-        }
         let has_lost_column = !layout.lost_columns.is_empty();
         let columns = columns::to_record(&layout);
-        let columns = (prepared.revokes_rights && columns != earlier).then_some(columns);
+        let columns = (columns != earlier).then_some(columns);
         let (mut file, mut summary) =
             (self.create_file(&base, columns, ownership, scope)?, Summary::of(layout, seen.rows));
-        if !prepared.takes_records && !catalog.records.is_empty() {
-            summary.notes.push("only users are imported until all nodes are upgraded".into());
-        }
-        if !prepared.merges && mapping.ftp_ascii.is_some() {
-            summary.notes.push("new users get no ASCII mode for FTP until all nodes are upgraded".into());
-        }
         let at_source = AtSource::of(&catalog, &mapping);
-        let has_lists = catalog.complete_kinds(&mapping).contains(&Kind::IpListEntry);
-        let records = match prepared.takes_records {
-            true => PlannedRecords::plan(link, &base, catalog, &master_key, options, prepared.revokes_rights).await?,
-            false => PlannedRecords::unserved(),
-        };
+        let records = PlannedRecords::plan(link, &base, catalog, &master_key, options).await?;
         records.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
-        if prepared.removes_entries {
-            let deleted = at_source.deletions(link.records(name).await?, &records.entries, options.missing);
-            deleted.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
-            summary.notes.extend(deleted.note);
-        } else if has_lists && base.follows != 0 {
-            summary.notes.push("safe ranges that the source has deleted stay until all nodes are upgraded".into());
-        }
+        let deleted = at_source.deletions(link.records(name).await?, &records.entries, options.missing);
+        deleted.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
+        summary.notes.extend(deleted.note);
         if options.every.is_some() {
             // Nobody reads a follower's plan, so a lost restriction fails its round even if no user is new.
             hold = hold.or_else(|| records.lost_lists());
@@ -143,8 +115,7 @@ impl Job<'_> {
                 owns_users: begins_to_own,
                 ..Default::default()
             };
-            let mut checked =
-                fetch_verdicts(link, request, rows, options, prepared.revokes_rights, &mut directories).await?;
+            let mut checked = fetch_verdicts(link, request, rows, options, &mut directories).await?;
             for checked in &mut checked {
                 checked.count(&mut summary);
                 edits.compare(checked);
@@ -177,22 +148,22 @@ impl Job<'_> {
         for entry in revocations.of_created_users() {
             file.add(&entry, &mut summary)?;
         }
-        if prepared.holds_directories {
-            let has_too_many_deleted = summary.count(&[Verdict::Skipped]) > DeletedRows::MAX_NAMES as u64;
-            if has_too_many_deleted {
-                let most = DeletedRows::MAX_NAMES;
-                summary.notes.push(format!(
+
+        let has_too_many_deleted = summary.count(&[Verdict::Skipped]) > DeletedRows::MAX_NAMES as u64;
+        if has_too_many_deleted {
+            let most = DeletedRows::MAX_NAMES;
+            summary.notes.push(format!(
                     "more than {most} rows are skipped, so a directory of this source creates no user: purge the deleted rows"
                 ));
-            }
-
-            // A plan of only revocations leaves all new users out.
-            let has_waiting_rows = revocations.has_waiting_rows
-                || has_too_many_deleted
-                || summary.held.is_some()
-                || scope == Scope::Revocations;
-            summary.note_directory(&revocations.directory, has_waiting_rows);
         }
+
+        // A plan of only revocations leaves all new users out.
+        let has_waiting_rows = revocations.has_waiting_rows
+            || has_too_many_deleted
+            || summary.held.is_some()
+            || scope == Scope::Revocations;
+        summary.note_directory(&revocations.directory, has_waiting_rows);
+
         let tally = missing::plan(link, &seen, &revocations, options, |entry| file.add(&entry, &mut summary)).await?;
         for entry in revocations.suspensions.into_entries(&tally, scope) {
             file.add(&entry, &mut summary)?;
@@ -206,16 +177,12 @@ impl Job<'_> {
     }
 
     /// Returns what the plan's header says if the source owns its users, or is to own them.
-    fn ownership(&self, prepared: &v1::PreparePlanResponse, scope: Scope) -> Result<Option<Ownership>, CliError> {
+    fn ownership(&self, prepared: &v1::PreparePlanResponse, scope: Scope) -> Option<Ownership> {
         // A plan of only revocations also runs if the operator has not agreed to the loss of edits.
         let is_asked = self.options.owns_users && scope == Scope::Everything;
-        if is_asked && !prepared.allows_owners {
-            return Err(CliError::conflict("--owns-users needs this version on every node: finish the upgrade first"));
-        }
-
         let is_new = !prepared.owns_users;
         let ownership = Ownership { is_new, planned_at: prepared.log_index, drop_edits: self.options.drop_edits };
-        Ok((is_asked || prepared.owns_users).then_some(ownership))
+        (is_asked || prepared.owns_users).then_some(ownership)
     }
 
     /// A round may run every few seconds, so it asks LDAP only about the rows that it writes.

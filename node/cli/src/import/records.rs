@@ -22,10 +22,6 @@ const CHANGED_GROUP_BYTES: usize = 96 << 10;
 
 #[derive(Default)]
 pub(super) struct PlannedRecords {
-    /// Whether the cluster is too old to import records.
-    is_unserved: bool,
-    /// Whether the cluster merges edited groups, and takes the revocations of refused records.
-    revokes_rights: bool,
     /// The positions of the first changed groups. A user may be a member here although its row does not say so.
     changed_groups: BTreeSet<usize>,
     /// The records that the plan writes, and the refused folders and groups, in order.
@@ -45,19 +41,14 @@ struct Candidate {
 }
 
 impl PlannedRecords {
-    pub fn unserved() -> PlannedRecords {
-        PlannedRecords { is_unserved: true, ..PlannedRecords::default() }
-    }
-
     pub async fn plan(
         link: &mut RetryingClient,
         base: &v1::PlanBase,
         catalog: Catalog,
         master_key: &MasterKey,
         options: &PlanOptions,
-        revokes_rights: bool,
     ) -> Result<PlannedRecords, CliError> {
-        let mut planned = PlannedRecords { revokes_rights, ..PlannedRecords::default() };
+        let mut planned = PlannedRecords::default();
         let mut records = Vec::from_iter(catalog.records);
         // A folder follows the folders around it, whose root it joins.
         records.sort_by_cached_key(|(key, record)| (key.kind, record.place.clone()));
@@ -93,7 +84,7 @@ impl PlannedRecords {
             json: record.json.to_string(),
             depth_in_home: record.depth_in_home,
             overwrite: options.overwrites(&key.to_string()),
-            merges: self.revokes_rights,
+            merges: true,
             ..Default::default()
         };
         Ok(Candidate { key: key.clone(), needs, note: record.note.take(), message })
@@ -105,7 +96,7 @@ impl PlannedRecords {
             Kind::Folder | Kind::Group => true,
             Kind::Role | Kind::IpListEntry => false,
         };
-        if !self.revokes_rights || !gives_rights || key.name.is_empty() || !self.unusable.contains_key(key) {
+        if !gives_rights || key.name.is_empty() || !self.unusable.contains_key(key) {
             return None;
         }
 
@@ -212,12 +203,9 @@ impl PlannedRecords {
 
     /// Returns why something that refers to these records would not get the rights that it has at the source.
     fn obstacle(&self, needs: &[Key]) -> Option<String> {
-        needs.iter().find_map(|key| match self.unusable.get(key) {
-            Some(why) => Some(format!("{}: {key} is not imported ({why})", key.kind.field())),
-            None if self.is_unserved && key.kind != Kind::Role => {
-                Some(format!("{}: not served until all nodes are upgraded", key.kind.field()))
-            }
-            None => None,
+        needs.iter().find_map(|key| {
+            let why = self.unusable.get(key)?;
+            Some(format!("{}: {key} is not imported ({why})", key.kind.field()))
         })
     }
 

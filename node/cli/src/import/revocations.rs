@@ -46,10 +46,6 @@ pub(super) struct Revocations<'a> {
     options: &'a PlanOptions,
     /// The log index at which the plan began.
     log_index: u64,
-    /// Whether the cluster takes credentials away.
-    takes_credentials: bool,
-    /// Whether it takes rights away too.
-    takes_rights: bool,
     /// The record revision of each enabled user previously imported from this source, by user name. Fetched on first
     /// use.
     enabled: Option<HashMap<String, u64>>,
@@ -58,9 +54,7 @@ pub(super) struct Revocations<'a> {
     /// The number of users who lose access because their row was replaced, or their status or password is unreadable.
     /// They count toward the `--disable-at-most` limit.
     pub in_doubt: u64,
-    /// Whether the cluster can keep a directory from creating users.
-    pub holds_directories: bool,
-    /// The directory that checks the source's users, if the cluster can hold it back.
+    /// The directory that checks the source's users.
     pub directory: String,
     /// Whether the plan makes the source the owner of its users.
     pub begins_to_own: bool,
@@ -71,27 +65,17 @@ pub(super) struct Revocations<'a> {
 }
 
 impl<'a> Revocations<'a> {
-    pub fn new(
-        base: &'a v1::PlanBase,
-        mapping: &'a Mapping,
-        options: &'a PlanOptions,
-        log_index: u64,
-        takes_credentials: bool,
-        takes_rights: bool,
-    ) -> Self {
+    pub fn new(base: &'a v1::PlanBase, mapping: &'a Mapping, options: &'a PlanOptions, log_index: u64) -> Self {
         Revocations {
             base,
             mapping,
             options,
             log_index,
-            takes_credentials,
-            takes_rights,
             suspensions: Suspensions::default(),
             enabled: None,
             pending: Vec::new(),
             in_doubt: 0,
-            holds_directories: false,
-            directory: String::new(),
+            directory: mapping.directory().into(),
             begins_to_own: false,
             has_waiting_rows: false,
             created_by_directory: BTreeMap::new(),
@@ -118,7 +102,7 @@ impl<'a> Revocations<'a> {
         }
 
         // A date that cannot be read is recorded as unknown, so that the next one is accepted.
-        if self.takes_rights && self.options.is_same_user(&entry.username) {
+        if self.options.is_same_user(&entry.username) {
             entry.created_at = Some(facts.rights.as_ref().and_then(|rights| rights.created_at).unwrap_or_default());
         }
 
@@ -130,10 +114,8 @@ impl<'a> Revocations<'a> {
             let reason = format!("{state} at the source; nothing else of the row is taken: {}", entry.reason);
             entry = Entry { verdict: Verdict::Disable, revision, reason, ..entry };
         }
-        if self.takes_credentials {
-            let row = self.pending_row(&entry, facts);
-            self.pending.push(row);
-        }
+        let row = self.pending_row(&entry, facts);
+        self.pending.push(row);
         Ok(entry)
     }
 
@@ -141,7 +123,7 @@ impl<'a> Revocations<'a> {
         let tells_password = self.mapping.covers("password") && facts.credentials.is_some();
         let credentials = facts.credentials.unwrap_or_default();
         let rights = facts.rights.unwrap_or_default();
-        let untold = GRANTING_FIELDS.into_iter().filter(|field| self.takes_rights && !self.mapping.covers(field));
+        let untold = GRANTING_FIELDS.into_iter().filter(|field| !self.mapping.covers(field));
 
         let message = v1::judge_rows_request::Credentials {
             username: entry.username.clone(),
@@ -149,12 +131,8 @@ impl<'a> Revocations<'a> {
             tells_password,
             password_digests: credentials.password_digests(),
             public_keys: credentials.keys.unwrap_or_default(),
-            user_json: self.takes_rights.then_some(rights.json),
-            created_at: if self.takes_rights {
-                self.options.date_to_compare(&entry.username, rights.created_at)
-            } else {
-                0
-            },
+            user_json: Some(rights.json),
+            created_at: self.options.date_to_compare(&entry.username, rights.created_at),
             untold_fields: untold.map(String::from).collect(),
         };
         PendingRow {
@@ -240,7 +218,7 @@ impl<'a> Revocations<'a> {
 
     /// Returns the directory that may have created a user for a row. If a column names it, any directory may have.
     fn directory_of_rows(&self) -> &str {
-        if self.holds_directories && self.mapping.names_column("checked_by") { ANY_DIRECTORY } else { &self.directory }
+        if self.mapping.names_column("checked_by") { ANY_DIRECTORY } else { &self.directory }
     }
 
     /// Asks for the source's users, and for those that its directory had added when the plan began.

@@ -36,13 +36,7 @@ pub(super) async fn run(link: &mut RetryingClient, args: UnfollowArgs) -> Result
 
     // This call fails while a run is open. Without it, the command would succeed although that run still keeps the
     // directory from creating users.
-    let request = v1::PreparePlanRequest { source: source.into() };
-    let prepared = link.call(async |mut node| node.prepare_plan(request.clone()).await).await?;
-    if args.groups_to_directory && !prepared.allows_owners {
-        return Err(CliError::conflict(
-            "--groups-to-directory needs this version on every node: finish the upgrade first",
-        ));
-    }
+    let prepared = link.prepare_plan(source).await?;
     if args.groups_to_directory && !args.apply {
         let next =
             format!("nothing is changed yet; next: flotilla import unfollow {source} --groups-to-directory --apply");
@@ -50,7 +44,7 @@ pub(super) async fn run(link: &mut RetryingClient, args: UnfollowArgs) -> Result
     }
 
     retire(link, source, &prepared).await?;
-    let found = if prepared.allows_owners { memberships(link, source, args.apply).await? } else { Vec::new() };
+    let found = memberships(link, source, args.apply).await?;
     let mut output = if args.apply {
         let handed = found.iter().filter(|one| one.kept_for.is_empty()).count();
         let done = format!("{source}: no further round is expected; {handed} memberships follow their directory");
@@ -74,11 +68,7 @@ pub(super) async fn run(link: &mut RetryingClient, args: UnfollowArgs) -> Result
 async fn retire(link: &mut RetryingClient, source: &str, prepared: &v1::PreparePlanResponse) -> Result<(), CliError> {
     link.expect_rounds(source, None).await?;
     link.record_round(source, None).await?;
-
-    // An older cluster would refuse this call, and so fail the command.
-    if prepared.holds_directories {
-        link.note_directory(source, Some(&Directory::default())).await?;
-    }
+    link.note_directory(source, Some(&Directory::default())).await?;
 
     if prepared.owns_users {
         let step = Step::ReleaseUsers.into();

@@ -29,7 +29,6 @@ pub(super) async fn fetch_verdicts(
     request: v1::JudgeRowsRequest,
     rows: Vec<Row>,
     options: &PlanOptions,
-    records_dates: bool,
     directories: &mut DirectoryNotes,
 ) -> Result<Vec<CheckedRow>, CliError> {
     let to_request = |row: &Row| {
@@ -39,7 +38,7 @@ pub(super) async fn fetch_verdicts(
             user_json: user.json(),
             password_digest,
             overwrite: options.overwrites(&row.username),
-            created_at: if records_dates { options.date_to_compare(&row.username, user.created_at) } else { 0 },
+            created_at: options.date_to_compare(&row.username, user.created_at),
         })
     };
     let request = v1::JudgeRowsRequest {

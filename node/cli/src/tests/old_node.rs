@@ -2,6 +2,7 @@
 
 use axum::extract::Request;
 use flotilla_cluster::Cluster;
+use flotilla_model::level::FEATURE_LEVEL;
 use prost::Message;
 use prost_reflect::prost_types::FileDescriptorSet;
 use tonic::service::Routes;
@@ -77,7 +78,7 @@ async fn what_a_node_does_not_know_is_named_and_never_sent() {
 
 #[tokio::test]
 async fn an_older_node_serves_the_commands_that_it_knows() {
-    let node = node_without(&["portal", "Previews", "add", "with_activity", "before", "allow_missing"]).await;
+    let node = node_without(&["portal", "Previews"]).await;
     for line in [ADD, "user update ann --disable", "ban add 192.0.2.1", "session list", "events", "cluster status"] {
         node.run(&words(line)).await.expect(line);
     }

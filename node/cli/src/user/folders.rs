@@ -25,13 +25,13 @@ fn presets() -> PossibleValuesParser {
     PossibleValuesParser::new(PRESETS.map(|preset| PossibleValue::new(preset.name).help(preset.summary)))
 }
 
-/// Fails unless the node confirms that a new user's folders exist. An older node ignores the request for them.
+/// Fails unless the node confirms that a new user's folders exist.
 pub(super) fn require_made(username: &str, answer: &v1::UserChange) -> Result<(), CliError> {
-    let why = match (answer.folders_made, &answer.result) {
-        (Some(true), _) => return Ok(()),
-        (Some(false), Some(result)) => result.warnings.join("; "),
-        _ => "this node is too old to make folders".to_owned(),
-    };
+    if answer.folders_made == Some(true) {
+        return Ok(());
+    }
+
+    let why = answer.result.as_ref().map(|result| result.warnings.join("; ")).unwrap_or_default();
     Err(CliError::other(format!("user {username} is created; {why}; `flotilla user make-folders` tries again")))
 }
 

@@ -36,16 +36,16 @@ pub(super) async fn list(client: &Client, arguments: HistoryArgs, format: Format
     let HistoryArgs { username, all, times, limit, stale } = arguments;
     let kind = if all { Vec::new() } else { KINDS.map(String::from).into() };
     let filter = Filter { user: Some(username), kind, times, ..Filter::default() };
-    let arguments = ListArgs { filter, newest_first: true, limit, stale, prefers_groups: true, ..ListArgs::default() };
+    let arguments = ListArgs { filter, newest_first: true, limit, stale, with_groups: true, ..ListArgs::default() };
     events::list(client, &arguments, format, &mut std::io::stdout()).await
 }
 
 pub(super) async fn show_at(client: &Client, username: String, time: u64) -> Result<Output, CliError> {
     let (mut user, mut notes) = (json!({"username": username}), Vec::new());
     let request = v1::GetPastUserRequest { username, time, ..Default::default() };
-    let answer = client.events().get_past_user(request).await;
+    let answer = client.events().get_past_user(request).await?;
 
-    for (field, text) in answer.map_err(events::new_call_error)?.into_inner().fields {
+    for (field, text) in answer.into_inner().fields {
         user[&field] = serde_json::from_str(&text).unwrap_or_else(|_| {
             notes.push(format!("{field}: the history has only the start of this value"));
             Value::String(text)

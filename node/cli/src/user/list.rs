@@ -49,7 +49,6 @@ pub struct ListArgs {
 }
 
 pub(super) async fn list(client: &Client, arguments: ListArgs) -> Result<Output, CliError> {
-    // Older nodes can answer the plain list.
     if arguments.filter.is_empty() && arguments.sort.is_none() && arguments.limit.is_none() {
         return Ok(Output::many(COLUMNS, all(client, arguments.stale, in_force).await?));
     }

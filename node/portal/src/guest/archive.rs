@@ -1,6 +1,5 @@
 //! Sends a link's folder to a guest as a ZIP archive. Each file counts like a single download (protocol rule 24.10).
 
-use flotilla_model::level::GUEST_ARCHIVES;
 use flotilla_model::{DownloadNames, Link, LinkKind};
 use flotilla_session::{FileKind, Session, VPath};
 use http::StatusCode;
@@ -15,18 +14,12 @@ use crate::transfer::zip::Archive;
 use crate::tree::Tree;
 
 impl Visit<'_> {
-    /// Returns whether all nodes know how an archive spends uses.
-    pub fn has_archives(&self) -> bool {
-        self.call.core().state().feature_level() >= GUEST_ARCHIVES
-    }
-
     /// `sent` is the folder's path below the link's address.
     pub(super) async fn serve_archive(&self, sent: &VPath) -> Outcome {
         let call = self.call;
         let spec = &self.guest.link.spec;
 
         require(spec.kind == LinkKind::Folder, "only a link that gives a folder has archives")?;
-        require(self.has_archives(), "this server gives no archives yet: fetch the files one by one")?;
         require(sent.is_root() || spec.options.has_subfolders, "this link has no folders")?;
         require(!call.query.has("name"), "a link's archive holds a whole folder")?;
         if !matches!(call.method(), "GET" | "HEAD") {

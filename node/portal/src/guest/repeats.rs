@@ -2,7 +2,6 @@
 
 use axum::response::{IntoResponse, Response};
 use flotilla_model::command::PortalStep;
-use flotilla_model::level::REPEATED_DROPS;
 use flotilla_model::{DropId, DroppedFile};
 use flotilla_session::VPath;
 use flotilla_session::login::portal::digest_of;
@@ -91,13 +90,7 @@ impl Use<'_> {
         let transfer = self.transfer;
         let file = self.visit.drop_id(path, sha256);
 
-        let step = if self.visit.call.core().state().feature_level() >= REPEATED_DROPS {
-            PortalStep::EndDrop { link, transfer, file }
-        } else {
-            PortalStep::EndTransfer { link, transfer }
-        };
-
-        match self.end(step).await {
+        match self.end(PortalStep::EndDrop { link, transfer, file }).await {
             Ok(()) => Ok(true),
             Err(failure) if failure.status != StatusCode::BAD_REQUEST => Err(failure),
             Err(_) if self.visit.has_stored(file)? => Ok(false),

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_html as ui;
-use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{Automation, AutomationSpec, Trigger, User};
 use flotilla_session::{DirEntry, FileKind, Session, VPath};
 use http::StatusCode;
@@ -41,7 +40,7 @@ impl Collection {
 
     fn takes(&self, name: &[u8], size: u64) -> bool {
         let path = self.folder.join(name).absolute();
-        self.specs().any(|spec| size >= spec.min_size && spec.path_mismatch(&path, ORDERED_JOBS).is_none())
+        self.specs().any(|spec| size >= spec.min_size && spec.path_mismatch(&path).is_none())
     }
 
     fn specs(&self) -> impl Iterator<Item = &AutomationSpec> {

@@ -104,7 +104,7 @@ async fn files(visit: &Visit<'_>, below: &VPath) -> Outcome<Markup> {
     Ok(html! {
         @if !below.is_root() { nav.trail aria-label="Folders" { (trail(&visit.address, "All files", below, "/")) } }
         (folder.header())
-        @if visit.has_archives() && !folder.rows.is_empty() { (archive_button(visit, below)) }
+        @if !folder.rows.is_empty() { (archive_button(visit, below)) }
         (table(visit, below, folder.column_heads(), &folder.rows))
         (folder.footer())
         @if !spec.options.has_subfolders && folder.rows.is_empty() {

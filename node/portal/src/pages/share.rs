@@ -44,7 +44,7 @@ pub(crate) async fn ask(call: &Call, path: &VPath) -> Outcome {
 
 async fn may_make_folders(call: &Call, holder: &Holder, path: &VPath) -> Outcome<bool> {
     let may = call.enter_as(holder).await?.session().rights_in(&path.absolute()).await?;
-    Ok(may(Permission::CreateDirs) && call.core().has_guided_portal())
+    Ok(may(Permission::CreateDirs))
 }
 
 fn form_page(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failure: Option<&Failure>) -> Response {
@@ -67,15 +67,14 @@ fn form_page(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failur
     let title = format!("{verb} {}", path::shown(&path.absolute()));
 
     let rules = &holder.user.rules;
-    let has_options = call.core().has_guided_portal();
     let password = secret_field("password", "Password for guests");
     let content = html! {
         form.card.narrow.form method="post" {
             h1 { (ui::text(&title)) } p.soft { (explanation) }
             (problem(failure)) (csrf(call))
             (warnings(&guest::restrictions(&holder.user, rules.admits_guests_anywhere())))
-            @if has_options { (field(values, "label", "Label").hint("Only you and the operator see it.").text()) }
-            @if has_options && let Some(label) = subfolders {
+            (field(values, "label", "Label").hint("Only you and the operator see it.").text())
+            @if let Some(label) = subfolders {
                 label.check {
                     input type="checkbox" name="subfolders" value="yes" checked[values.has("subfolders")];
                     span { (label) }

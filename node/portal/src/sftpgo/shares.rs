@@ -55,7 +55,7 @@ pub(super) async fn create(call: &Call) -> Outcome {
 
     let turn = call.enter_as(&holder).await?;
     let path = path_from_home(turn.session(), path).await?;
-    let (purpose, usually_has_subfolders) = purpose_of(call, turn.session(), &share, &path).await?;
+    let (purpose, usually_has_subfolders) = purpose_of(turn.session(), &share, &path).await?;
 
     let is_drop = purpose == Purpose::TakeFiles;
     let usual_lifetime = u64::from(USUAL_DAYS.min(call.portal.config.max_link_days)) * DAY_MS;
@@ -95,12 +95,12 @@ pub(super) async fn create(call: &Call) -> Outcome {
 }
 
 /// Returns what a share is for, and whether it has subfolders unless it says otherwise.
-async fn purpose_of(call: &Call, session: &Session, share: &Share, path: &VPath) -> Outcome<(Purpose, bool)> {
+async fn purpose_of(session: &Session, share: &Share, path: &VPath) -> Outcome<(Purpose, bool)> {
     let absolute = path.absolute();
 
     if share.scope == WRITE {
         let may = session.rights_in(&absolute).await?;
-        return Ok((Purpose::TakeFiles, may(Permission::CreateDirs) && call.core().has_guided_portal()));
+        return Ok((Purpose::TakeFiles, may(Permission::CreateDirs)));
     }
 
     let is_folder = session.lstat(&absolute).await?.kind == FileKind::Directory;

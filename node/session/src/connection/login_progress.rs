@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use flotilla_model::level::SSH_CLIENTS;
-use flotilla_model::{Handshake, LogIndex, State, User, Username};
+use flotilla_model::{Handshake, LogIndex, User, Username};
 use parking_lot::Mutex;
 
 /// What a keyboard-interactive prompt asks for.
@@ -112,8 +111,8 @@ impl LoginProgress {
     }
 
     /// Returns the handshake to store in the session of a login.
-    pub(crate) fn stored_handshake(&self, state: &State, proof: &Proof) -> Option<Arc<Handshake>> {
-        let mut handshake = self.handshake.lock().clone().filter(|_| state.feature_level() >= SSH_CLIENTS)?;
+    pub(crate) fn stored_handshake(&self, proof: &Proof) -> Option<Arc<Handshake>> {
+        let mut handshake = self.handshake.lock().clone()?;
         if !proof.steps.contains(&"publickey") {
             handshake.signature.clear();
         }

@@ -6,9 +6,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::{Cluster, Lease, RetriedCommand, RetryPolicy};
-use flotilla_model::command::{FileReport, FilesCommand, MAX_BATCH, MAX_FILE_EVENTS};
-use flotilla_model::level::FULL_HISTORY;
+use flotilla_cluster::Cluster;
+use flotilla_model::command::{FileReport, FilesCommand, MAX_BATCH};
 use flotilla_model::{BatchId, Command, CommandId, FileEvent};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -65,7 +64,8 @@ impl Journal {
     }
 
     pub async fn run(self: Arc<Self>, cluster: Arc<dyn Cluster>) {
-        let (mut demand, mut logged, mut lost) = (self.demand.subscribe(), 0, 0);
+        let mut demand = self.demand.subscribe();
+        let mut logged = 0;
         loop {
             let _ = demand.wait_for(|demand| demand.added > logged).await;
             let is_due = |demand: &Demand| demand.awaited > logged || demand.added - logged >= MAX_BATCH as u64;
@@ -74,11 +74,8 @@ impl Journal {
                 sleep(RETRY_DELAY).await;
                 continue;
             };
-            let count = if cluster.state().feature_level() >= FULL_HISTORY {
-                self.record(&*cluster, BatchId { node: lease.node(), epoch: lease.epoch(), sequence: logged }).await
-            } else {
-                self.tell(&*cluster, &lease, &mut lost).await
-            };
+            let batch = BatchId { node: lease.node(), epoch: lease.epoch(), sequence: logged };
+            let count = self.record(&*cluster, batch).await;
             self.queue.lock().drain(..count);
             logged += count as u64;
             self.logged.send_replace(logged);
@@ -96,18 +93,6 @@ impl Journal {
         // The node was removed from the cluster, or another process has taken its place.
         sleep(SUBMIT_TIMEOUT).await;
         0
-    }
-
-    /// Like [`Journal::record`], while an older version is still a member. A batch whose lease ends may be in the log
-    /// or not, so it counts as `lost` and is not sent again.
-    async fn tell(&self, cluster: &dyn Cluster, lease: &Lease, lost: &mut u64) -> usize {
-        let events = Vec::from_iter(self.queue.lock().iter().take(MAX_FILE_EVENTS).map(|report| report.event.clone()));
-        let count = events.len();
-        let command = Command::Files(FilesCommand::Tell { events, lost: *lost });
-        let submitted =
-            cluster.submit_with_retry(RetriedCommand::new(lease, command, RetryPolicy::Endless), drop).await;
-        *lost = if submitted.is_ok() { 0 } else { *lost + count as u64 };
-        count
     }
 }
 

@@ -48,7 +48,7 @@ impl Job for Queues {
         let Some(run) = Run::claim(core, lease, id, queue).await else { return };
         match queue {
             Queue::Files => {
-                RequestSource::Automation.scope(Box::pin(queue::work(&run, &files::Files::new(&run)))).await
+                RequestSource::Automation.scope(Box::pin(queue::work(&run, &files::Files::default()))).await
             }
             Queue::Call => Box::pin(queue::work(&run, &calls::Calls)).await,
             Queue::Mail => Box::pin(mail::work(&run)).await,

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use flotilla_model::command::CreditItem;
-use flotilla_model::level::CREDITS_BY_HANDLE;
 use flotilla_model::{Amount, CreditedInode, LogIndex};
 use flotilla_quota::Event;
 use flotilla_vfs::{CreditClaim, FileStat, InodeName};
@@ -73,8 +72,7 @@ impl CaptureGuard {
     }
 
     fn item(&self, claim: CreditClaim) -> CreditItem {
-        let all_know_handles = || self.driver.inner.cluster.state().feature_level() >= CREDITS_BY_HANDLE;
-        let inode = match claim.handle.filter(|_| all_know_handles()) {
+        let inode = match claim.handle {
             Some(handle) => CreditedInode::by_handle(claim.inode.inode, handle),
             None => CreditedInode { inode: claim.inode.inode, birth_ns: claim.inode.birth_ns },
         };

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::command::{AccountCommand, RecountCause};
-use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{Account, AccountId, Epoch, State};
 use flotilla_vfs::{GuardRef, NoGuard, Storage, VfsError, VfsResult};
 
@@ -84,10 +83,7 @@ impl Inner {
     /// scan has counted the upload's partial file, and has cleared the request to delete it.
     pub(super) async fn rescan_for_dropped_parts(&self, before: &State, row: &Account) -> VfsResult<()> {
         let now = self.cluster.state();
-        if now.feature_level() < FULL_HISTORY
-            || now.removals_are_stopped()
-            || now.noted_uploads(row.id) == before.noted_uploads(row.id)
-        {
+        if now.removals_are_stopped() || now.noted_uploads(row.id) == before.noted_uploads(row.id) {
             return Ok(());
         }
         let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };

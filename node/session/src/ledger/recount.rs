@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use flotilla_model::command::{AccountCommand, RecountCause};
-use flotilla_model::level::RECOUNTS;
 use flotilla_model::{Account, AccountId, LogIndex, State};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
@@ -167,8 +166,7 @@ impl Ledger {
 
 impl Inner {
     async fn submit_recount(&self, account: AccountId, cause: RecountCause) -> bool {
-        let may_ask = self.config.scans && self.cluster.state().feature_level() >= RECOUNTS;
-        may_ask && self.submit_unnumbered(AccountCommand::Recount { account, cause }).await.is_some()
+        self.config.scans && self.submit_unnumbered(AccountCommand::Recount { account, cause }).await.is_some()
     }
 }
 

@@ -136,10 +136,10 @@ async fn propose(
         incarnation: user.incarnation,
         credential_revision: user.credential_revision,
         remote: login.connection.remote().to_string(),
-        protocol: login.connection.stored_protocol(&state, protocol, false),
+        protocol: login.connection.stored_protocol(protocol, false),
         method: proof.method(),
         ahead: login.core.services.ledger.wanted_at_open(user),
-        handshake: login.connection.login.stored_handshake(&state, proof),
+        handshake: login.connection.login.stored_handshake(proof),
     };
     drop(state);
     let wait = login.election_wait();

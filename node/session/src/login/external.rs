@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::command::{CreateUser, UpdateUser};
-use flotilla_model::level::FILESYSTEMS;
 use flotilla_model::{Command, CommandId, Party, User, UserPatch};
 
 use super::verify::{Login, LoginVerdict};
@@ -127,9 +126,6 @@ impl Login<'_> {
         StoreUser { username, spec, former_home, storage }: StoreUser,
     ) -> Result<LoginVerdict, String> {
         let (cluster, home) = (&self.core.services.cluster, spec.home.clone());
-        if cluster.state().feature_level() < FILESYSTEMS {
-            return Err("this login needs all nodes upgraded".into());
-        }
         let mut why = "a user of this name has another home".to_owned();
         let change = match cluster.state().user(&username) {
             None => Some(Command::CreateUser(CreateUser { username: username.clone(), spec })),

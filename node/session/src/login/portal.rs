@@ -17,7 +17,6 @@ use flotilla_auth::secret::random_text;
 use flotilla_auth::{Secret, name};
 use flotilla_cluster::new_request_id;
 use flotilla_model::command::PortalStep;
-use flotilla_model::level::GUIDED_PORTAL;
 use flotilla_model::{
     CommandId, CommandOutput, LogIndex, Refusal, SIGN_ON, SecretDigest, State, Ticket, User, WallTime,
 };
@@ -149,17 +148,9 @@ impl Core {
         let (token, ticket) = new_ticket(&user, "", proof.enrolment, lifetime);
         let expires = ticket.expires;
 
-        let step = if kind == TicketKind::Script && self.has_guided_portal() {
-            PortalStep::IssueToken(ticket)
-        } else {
-            PortalStep::IssueTicket(ticket)
-        };
+        let step =
+            if kind == TicketKind::Script { PortalStep::IssueToken(ticket) } else { PortalStep::IssueTicket(ticket) };
         self.submit_for(connection, &user, step).await.map(|()| (token, expires))
-    }
-
-    /// Returns whether all nodes know the portal's steps of [`GUIDED_PORTAL`].
-    pub fn has_guided_portal(&self) -> bool {
-        self.state().feature_level() >= GUIDED_PORTAL
     }
 
     /// Returns the holder of a token, if it may use the portal from this address now.

@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 
 use flotilla_auth::{PublicKey, Secret, totp};
-use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::{CERTIFICATE_METHOD, LogIndex, LoginMethods, TotpOwner, User, method_of_key};
 
 use super::authenticate::Decision;
@@ -125,8 +124,7 @@ impl Login<'_> {
     }
 
     fn key_suffix(&self, user: &User, key: &PublicKey) -> Option<String> {
-        let line = user.public_keys.iter().find(|line| PublicKey::parse_line(line).is_ok_and(|known| known == *key));
-        let line = line.filter(|_| self.core.services.cluster.state().feature_level() >= PRECISE_CUTS)?;
+        let line = user.public_keys.iter().find(|line| PublicKey::parse_line(line).is_ok_and(|known| known == *key))?;
         method_of_key(line).split_once(':').map(|(_, suffix)| suffix.to_owned())
     }
 

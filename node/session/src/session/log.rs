@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::{RetriedCommand, RetryPolicy, SubmitOutcome};
-use flotilla_model::level::{REPLACEMENTS, TRANSFERS};
 use flotilla_model::{Command, CreditedInode, SessionId, State};
 use flotilla_vfs::{GuardRef, InodeName};
 use tokio::time::{sleep, timeout};
@@ -21,14 +20,6 @@ pub(crate) fn credited_inode(InodeName { inode, birth_ns }: InodeName) -> Credit
 impl Session {
     pub(crate) fn state(&self) -> Arc<State> {
         self.services.cluster.state()
-    }
-
-    pub(crate) fn log_supports_uploads(&self) -> bool {
-        self.state().feature_level() >= TRANSFERS
-    }
-
-    pub(crate) fn log_supports_replacements(&self) -> bool {
-        self.state().feature_level() >= REPLACEMENTS
     }
 
     /// Returns a guard that checks only the node's lease, for cleanup that must continue after the session was ended.

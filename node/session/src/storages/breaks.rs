@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering;
 
-use flotilla_model::level::STORAGE_BREAKS;
 use flotilla_model::{Command, Root, State, WallTime};
 use flotilla_vfs::FileStat;
 
@@ -30,7 +29,7 @@ impl Storages {
     /// A node tells it only once, so that nodes which see other inode numbers do not fill the log.
     pub(super) async fn log_copy(&self, state: &StorageState) -> Result<(), String> {
         let cluster = self.cluster.state();
-        if state.is_copy_logged.load(Ordering::Relaxed) || cluster.feature_level() < STORAGE_BREAKS {
+        if state.is_copy_logged.load(Ordering::Relaxed) {
             return Ok(());
         }
 

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use flotilla_model::command::*;
-use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::{Command, CutReason, Permission, Status, UserPatch};
 use flotilla_session::*;
 use futures::FutureExt;
@@ -94,7 +93,6 @@ async fn a_lowered_session_limit_ends_the_newest() {
 #[tokio::test]
 async fn a_removed_key_ends_the_session_that_it_opened_and_the_others_go_on() {
     let house = House::build().await;
-    house.cluster.apply(Command::RaiseFeatureLevel(PRECISE_CUTS)).reply.unwrap();
     house.create("demo", |user| user.public_keys = vec![KEY.into(), OTHER_KEY.into()]);
     let mut by_key = Vec::new();
     for line in [KEY, OTHER_KEY] {
@@ -353,6 +351,9 @@ fn what_waits_past_the_lease_does_nothing() {
             assert_eq!(tree(&house.path("demo")), before, "{verb} past the lease");
             taken.await.unwrap().unwrap();
             file.abandon().await;
+
+            // The session waits for the end of its epoch, and this cluster has no leader to log that.
+            house.cluster.register();
             house.leave(admitted).await;
         }
     });

@@ -212,11 +212,11 @@ async fn a_replaced_file_is_held_by_a_reader_and_a_published_one_by_its_other_ha
 }
 
 #[tokio::test]
-async fn overwriting_at_the_edge_is_charged_whole_until_the_old_file_is_caught_and_credited_once() {
+async fn overwriting_at_the_edge_counts_the_larger_file_and_credits_the_old_one_once() {
     let (house, admitted) = limited().await;
     let session = admitted.session();
     put(session, "/f", &[b'o'; 600]).await.unwrap();
-    assert!(exceeded(put(session, "/f", &[b'n'; 401]).await), "old + rest + 1");
+    assert!(exceeded(put(session, "/f", &[b'n'; 1_001]).await), "the quota + 1");
     assert_eq!(house.read("demo/f"), "o".repeat(600), "and the old file is whole");
     for turn in 0..5 {
         put(session, "/f", &[b'n'; 400]).await.unwrap_or_else(|error| panic!("turn {turn}: {error}"));

@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use flotilla_archive::text::EventText;
 use flotilla_cluster::{Cluster, LocalCluster};
 use flotilla_model::command::*;
-use flotilla_model::level::{ACCOUNTS, TRUNCATIONS};
 use flotilla_model::{Permission, UserSpec};
 use flotilla_session::events::actions::{Actions, Hook, HookCall, HookError};
 use flotilla_session::*;
@@ -43,9 +42,8 @@ struct Node {
 }
 
 impl Node {
-    async fn start(level: u32, config: CoreConfig, spec: UserSpec) -> Node {
+    async fn start(config: CoreConfig, spec: UserSpec) -> Node {
         let cluster = LocalCluster::start_with(Arc::new(HandClock::default()));
-        cluster.apply(Command::RaiseFeatureLevel(level)).reply.unwrap();
         cluster.apply(Command::CreateUser(CreateUser { username: name("demo"), spec })).reply.unwrap();
         let (folder, address) = (tempfile::tempdir().unwrap(), "192.0.2.1:22".parse().unwrap());
         let storage: Arc<dyn Storage> =
@@ -62,7 +60,7 @@ impl Node {
     }
 
     async fn usual() -> Node {
-        Node::start(TRUNCATIONS, CoreConfig::default(), spec("demo")).await
+        Node::start(CoreConfig::default(), spec("demo")).await
     }
 
     fn session(&self) -> Arc<Session> {
@@ -135,7 +133,7 @@ async fn events_and_hook_calls_follow_the_bytes_under_all_flags() {
     let reviewed = CoreConfig { reviews_uploads: true, ..CoreConfig::default() };
     let in_place = CoreConfig { upload_mode: flotilla_model::UploadMode::Direct, ..CoreConfig::default() };
     for config in [CoreConfig::default(), reviewed, in_place] {
-        let mut node = Node::start(TRUNCATIONS, config, spec("demo")).await;
+        let mut node = Node::start(config, spec("demo")).await;
         for bits in 0..128 {
             let [read, write, append, create, truncate, exclusive, exists] =
                 std::array::from_fn(|bit| bits >> bit & 1 == 1);
@@ -162,7 +160,7 @@ async fn an_empty_file_is_downloaded_without_a_read_and_two_handles_make_one_upl
 #[tokio::test]
 async fn an_unchanged_copy_for_the_hook_does_not_replace_a_newer_file() {
     let config = CoreConfig { reviews_uploads: true, ..CoreConfig::default() };
-    let node = Node::start(TRUNCATIONS, config, spec("demo")).await;
+    let node = Node::start(config, spec("demo")).await;
     std::fs::write(node.path("f"), OLD).unwrap();
     let handle = node.session().open(b"f", OpenFlags { write: true, ..READ }, SetStat::default()).await.unwrap();
     std::fs::write(node.path("f"), "newer").unwrap();
@@ -171,18 +169,16 @@ async fn an_unchanged_copy_for_the_hook_does_not_replace_a_newer_file() {
 }
 
 #[tokio::test]
-async fn a_truncation_by_path_is_reported_from_its_level_on() {
-    for (level, expected) in [(ACCOUNTS, &[][..]), (TRUNCATIONS, &["truncate"][..])] {
-        let mut node = Node::start(level, CoreConfig::default(), spec("demo")).await;
-        std::fs::write(node.path("f"), OLD).unwrap();
-        for _ in 0..2 {
-            node.session().set_stat(b"f", sized(3)).await.unwrap();
-        }
-        let events = node.events();
-        assert!(events.iter().all(|event| (&*event.object_name, detail(event, "size")) == ("/f", "3")));
-        assert_eq!(Vec::from_iter(events.iter().map(|event| &*event.kind)), expected);
-        assert_eq!(node.calls(), expected);
+async fn a_truncation_by_path_is_reported_once() {
+    let mut node = Node::usual().await;
+    std::fs::write(node.path("f"), OLD).unwrap();
+    for _ in 0..2 {
+        node.session().set_stat(b"f", sized(3)).await.unwrap();
     }
+    let events = node.events();
+    assert!(events.iter().all(|event| (&*event.object_name, detail(event, "size")) == ("/f", "3")));
+    assert_eq!(Vec::from_iter(events.iter().map(|event| &*event.kind)), ["truncate"]);
+    assert_eq!(node.calls(), ["truncate"]);
 }
 
 #[tokio::test]
@@ -202,7 +198,7 @@ async fn an_access_through_a_symlink_names_the_file_too() {
 
 #[tokio::test]
 async fn an_abandoned_upload_is_recorded_with_its_first_cause() {
-    let mut node = Node::start(TRUNCATIONS, CoreConfig::default(), UserSpec { quota_size: 5, ..spec("demo") }).await;
+    let mut node = Node::start(CoreConfig::default(), UserSpec { quota_size: 5, ..spec("demo") }).await;
     let session = node.session();
     for (content, forced, reason) in [
         (OLD, None, "quota"),
@@ -224,7 +220,7 @@ async fn an_abandoned_upload_is_recorded_with_its_first_cause() {
 #[tokio::test]
 async fn refused_commands_are_recorded_without_a_hook_call() {
     let permissions = [("/".to_owned(), vec![Permission::List, Permission::Upload])].into();
-    let mut node = Node::start(TRUNCATIONS, CoreConfig::default(), UserSpec { permissions, ..spec("demo") }).await;
+    let mut node = Node::start(CoreConfig::default(), UserSpec { permissions, ..spec("demo") }).await;
     let session = node.session();
     std::fs::write(node.path("f"), OLD).unwrap();
     session.remove(b"f").await.unwrap_err();
@@ -264,7 +260,6 @@ async fn removing_an_absent_file_is_no_refusal_and_a_flood_of_refusals_is_slowed
 #[tokio::test]
 async fn another_node_sees_the_writer_of_an_upload_in_place() {
     let node = Node::start(
-        TRUNCATIONS,
         CoreConfig { upload_mode: flotilla_model::UploadMode::Direct, ..CoreConfig::default() },
         spec("demo"),
     )

@@ -221,6 +221,7 @@ impl Fleet {
             commands: Mutex::default(),
         });
         fleet.admin(Command::InitCluster(InitCluster { cluster_id: "test".into() })).unwrap();
+        fleet.admin(Command::RaiseFeatureLevel(level::FEATURE_LEVEL)).unwrap();
         for node in &fleet.nodes {
             let _ = node.fleet.set(Arc::downgrade(&fleet));
             let (peer_address, admin_address, sftp_address) = Default::default();

@@ -9,7 +9,6 @@ use flotilla_archive::Archive;
 use flotilla_archive::text::EventText;
 use flotilla_cluster::{Cluster, EventArchive, LocalCluster};
 use flotilla_model::command::*;
-use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{BatchId, FileEvent};
 use flotilla_session::events::actions::{Actions, Hook, HookCall, HookError};
 use flotilla_session::*;
@@ -34,7 +33,6 @@ impl Node {
     async fn start(config: CoreConfig, loss: Option<Loss>) -> Node {
         let log = Stalling::new(LocalCluster::start_with(Arc::new(HandClock::default())));
         log.set_loss(loss);
-        log.inner.apply(Command::RaiseFeatureLevel(FULL_HISTORY)).reply.unwrap();
         log.inner.apply(Command::CreateUser(CreateUser { username: name("demo"), spec: spec("demo") })).reply.unwrap();
         let (folder, address) = (tempfile::tempdir().unwrap(), "192.0.2.1:22".parse().unwrap());
         let storage: Arc<dyn Storage> =

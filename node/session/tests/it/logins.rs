@@ -364,7 +364,6 @@ async fn a_denied_protocol_refuses_only_connections_of_that_protocol() {
 #[tokio::test]
 async fn a_user_who_needs_a_code_is_refused_behind_sshd() {
     let house = House::build().await;
-    house.cluster.apply(flotilla_model::Command::RaiseFeatureLevel(flotilla_model::level::ACCOUNTS)).reply.unwrap();
     house.create("demo", |user| user.rules.two_factor_protocols = vec!["SSH".into()]);
     assert!(matches!(house.login("demo", PASSWORD).await, AuthOutcome::More));
     let outcome = present(&house, Credential::System).await;

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{AccountCommand, UpdateUser};
-use flotilla_model::level::CREDITS_BY_HANDLE;
 use flotilla_model::{Amount, Command, UserPatch};
 use flotilla_session::*;
 
@@ -51,7 +50,7 @@ async fn an_upload_over_the_quota_leaves_the_old_file_and_its_room_is_free_at_on
     put(session, "/f", &[b'o'; 600]).await.unwrap();
     let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
     file.write(0, vec![b'n'; 300].into()).await.unwrap();
-    assert!(exceeded(file.write(300, vec![b'n'; 300].into()).await));
+    assert!(exceeded(file.write(300, vec![b'n'; 701].into()).await));
     assert_eq!(house.staged("demo"), 0, "the staged file is gone before the CLOSE");
     put(session, "/g", &[b'g'; 400]).await.unwrap();
     assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
@@ -116,7 +115,6 @@ async fn a_shrink_in_place_earns_no_credit_but_marks_and_regrowth_costs_nothing_
 #[tokio::test]
 async fn removing_at_a_full_quota_makes_room() {
     let (house, admitted) = limited(QUOTA, 1).await;
-    house.cluster.apply(flotilla_model::Command::RaiseFeatureLevel(CREDITS_BY_HANDLE)).reply.unwrap();
     let session = admitted.session();
     for turn in 0..5 {
         put(session, "/f", &[b'x'; QUOTA as usize]).await.unwrap_or_else(|error| panic!("turn {turn}: {error}"));

@@ -143,7 +143,7 @@ async fn a_scan_that_is_disturbed_three_times_takes_the_larger_count() {
 
 #[tokio::test(start_paused = true)]
 async fn a_scan_is_given_up_with_the_node_that_does_not_answer() {
-    let config = LedgerConfig { scan_answers: Duration::from_millis(100), ..LedgerConfig::default() };
+    let config = LedgerConfig { scan_answers: Duration::from_secs(2), ..LedgerConfig::default() };
     let fleet = Fleet::start_with(29, 2, config);
     fleet.create("demo", QUOTA, 0);
     let (_one, first) = fleet.nodes[0].open("demo").await;

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{AccountCommand, CreateUser};
-use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Account, Amount, Command};
 use flotilla_session::*;
 use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
@@ -51,12 +50,9 @@ impl Town {
         Town::with(seed, nodes, CoreConfig::default(), |storage| Troubled::<dyn Storage>::new(storage, troubles)).await
     }
 
-    /// Builds two nodes with all features enabled, on which an upload becomes resumable without delay.
+    /// Builds two nodes on which an upload becomes resumable without delay.
     async fn of_today() -> Town {
-        let town =
-            Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await;
-        town.fleet.admin(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();
-        town
+        Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await
     }
 
     async fn with(

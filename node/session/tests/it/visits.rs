@@ -15,7 +15,6 @@ use crate::ledger::eventually;
 /// Starts two nodes, with a folder and a session on the first node whose user has mounted it.
 async fn mounted(seed: u64, quota_size: u64) -> (Arc<Fleet>, EnterRequest) {
     let fleet = Fleet::start_with(seed, 2, LedgerConfig::default());
-    fleet.admin(Command::RaiseFeatureLevel(level::ACCOUNTS)).unwrap();
     let (folder, root, mut guest) = (Name::parse("shared").unwrap(), spec("shared", 0, 0).home, spec("guest", 0, 0));
     guest.rules.mounts.push(Mount::new(folder.clone(), "/shared"));
     let spec = FolderSpec { root: Some(root.clone()), quota_size, ..FolderSpec::default() };

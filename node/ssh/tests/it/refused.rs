@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use flotilla_cluster::Cluster;
 use flotilla_cluster::login_monitor::{LoginQuery, LoginReport, RefusedLogin};
+use flotilla_model::Command;
+use flotilla_model::command::BanCommand;
 use flotilla_ssh::{Algorithms, Listen, PenaltyRules, ProxyProtocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -152,6 +154,10 @@ async fn offered_keys_are_held_against_nobody() {
     let Some(LoginReport::Held(held)) = ask(LoginQuery::Held).await else { panic!("who is held off") };
     let shown: Vec<_> = held.iter().map(|row| (row.source.as_str(), row.door.as_str(), row.reason.as_str())).collect();
     assert_eq!(shown, [("127.0.0.1", "sftp", "connections without a login: 1 after wrong credentials")]);
+
+    // The admin API takes the same two steps, because the log has the ban too.
+    eventually("the ban is shared", || world.cluster.state().automatic_bans().next().is_some()).await;
     ask(LoginQuery::Release { range: "127.0.0.1".into() }).await.unwrap();
+    world.cluster.apply(Command::Ban(BanCommand::Lift("127.0.0.1".parse().unwrap()))).reply.unwrap();
     openssh::batch(&world, "pwd\n").await.success();
 }

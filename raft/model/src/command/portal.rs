@@ -3,10 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::NewTotp;
-use crate::level::{GUEST_ARCHIVES, GUIDED_PORTAL, PORTAL, REPEATED_DROPS};
 use crate::{
-    DownloadNames, DropId, LinkId, LinkOptions, LinkSpec, LogIndex, Person, SecretDigest, Ticket, User, Username,
-    WallTime,
+    DownloadNames, DropId, LinkId, LinkSpec, LogIndex, Person, SecretDigest, Ticket, User, Username, WallTime,
 };
 
 /// A step for one version of a user.
@@ -121,22 +119,6 @@ pub enum OwnCredential {
 }
 
 impl PortalStep {
-    /// Returns the feature level from which all members know the step.
-    pub fn level(&self) -> u32 {
-        use PortalStep::*;
-        match self {
-            CreateLink { spec, .. } if spec.options != LinkOptions::default() => GUIDED_PORTAL,
-            IssueTicket(_) | EndTicket(_) | ChangeCredential { .. } | MakeRoom => PORTAL,
-            CreateLink { .. } | RevokeLink(_) | BeginTransfer { .. } | EndTransfer { .. } => PORTAL,
-            IssueToken(_) | EndLink(_) | ReturnUse { .. } | PassUse { .. } | SpendFolder(_) => GUIDED_PORTAL,
-            OpenSetup { .. } | CancelSetup | FinishSetup { .. } => GUIDED_PORTAL,
-            BeginArchive { .. } | LeaveArchive { .. } => GUEST_ARCHIVES,
-            EndDrop { .. } | SettleDrop { .. } => REPEATED_DROPS,
-            RecordRefusal { .. } => crate::level::LINK_HISTORY,
-            Bind(_) | SignOn { .. } => crate::level::SIGN_ON_LOGINS,
-        }
-    }
-
     /// Returns the command for the user as it is now.
     pub fn of(self, user: &User) -> super::Command {
         let User { username, incarnation, credential_revision, .. } = user;

@@ -51,6 +51,11 @@ pub fn registered_as(version: &str) -> String {
     format!("{version}{LEVEL}{FEATURE_LEVEL}")
 }
 
+/// Returns the highest feature level that a version from [`registered_as`] states, or 1 if it states none.
+pub fn level_of(version: &str) -> u32 {
+    version.split_once(LEVEL).and_then(|(_, level)| level.parse().ok()).unwrap_or(1)
+}
+
 impl Node {
     /// Returns the version of the node's program, without the feature level.
     pub fn program(&self) -> &str {
@@ -59,6 +64,6 @@ impl Node {
 
     /// Returns the highest feature level that the node supports, or 1 if its version states none.
     pub fn known_level(&self) -> u32 {
-        self.version.split_once(LEVEL).and_then(|(_, level)| level.parse().ok()).unwrap_or(1)
+        level_of(&self.version)
     }
 }

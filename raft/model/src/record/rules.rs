@@ -97,31 +97,6 @@ pub const FTP_UPLOAD_ENDS: [&str; 2] = ["careful", "any"];
 /// With `on`, a session begins in ASCII mode. With `on-request`, it begins in binary mode.
 pub const FTP_ASCII_MODES: [&str; 3] = ["off", "on", "on-request"];
 
-impl Rule {
-    /// Returns the feature level from which all members can read this rule.
-    pub fn level(&self) -> u32 {
-        match self {
-            Rule::FtpUploadEnd(_) | Rule::FtpAscii(_) | Rule::FtpDataAddresses(_) => crate::level::FTP_QUIRKS,
-            Rule::Portal(words) if words.iter().any(|word| word == crate::GUESTS_ANYWHERE) => {
-                crate::level::GUIDED_PORTAL
-            }
-            Rule::Portal(_) | Rule::WebClient(_) => crate::level::PORTAL,
-            Rule::UploadMode(_) => crate::level::UPLOAD_MODES,
-            _ => crate::level::ACCOUNTS,
-        }
-    }
-}
-
-impl RuleValues {
-    pub fn has_portal_rules(&self) -> bool {
-        !(self.portal.is_empty() && self.web_client.is_empty())
-    }
-
-    pub fn has_ftp_quirks(&self) -> bool {
-        !(self.ftp_upload_end.is_empty() && self.ftp_ascii.is_empty() && self.ftp_data_addresses.is_empty())
-    }
-}
-
 /// Copy-on-write [`RuleValues`]. A user without rules pays for one pointer.
 #[derive(Clone, Debug, Default, Eq)]
 pub struct Rules(Option<Arc<RuleValues>>);

@@ -57,7 +57,7 @@ pub fn jobs(world: &World, id: &AutomationId, queue: Queue, state: JobState) -> 
 
 #[test]
 fn a_file_fires_once_whatever_names_it_has_had() {
-    let (mut world, session) = logged_in(level::AUTOMATIONS);
+    let (mut world, session) = logged_in(level::JOB_METHODS);
     let id = add(&mut world, "a", AutomationSpec { names: vec!["*.CSV*".into(), "!x*".into()], ..moves() });
     let events = world.record_files(vec![
         arrival(session, None, "/in/a.csv.filepart", 1),
@@ -79,7 +79,7 @@ fn a_file_fires_once_whatever_names_it_has_had() {
 
 #[test]
 fn only_the_runner_ends_a_job_and_its_notice_is_pending_once() {
-    let (mut world, session) = logged_in(level::AUTOMATIONS);
+    let (mut world, session) = logged_in(level::JOB_METHODS);
     let id = add(&mut world, "a", moves());
     let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
     step(&mut world, 2, &id, AutomationStep::Claim(Queue::Files)).unwrap();
@@ -101,7 +101,7 @@ fn only_the_runner_ends_a_job_and_its_notice_is_pending_once() {
 
 #[test]
 fn a_session_in_doubt_makes_a_job_and_a_removed_automation_leaves_nothing() {
-    let (mut world, _) = logged_in(level::AUTOMATIONS);
+    let (mut world, _) = logged_in(level::JOB_METHODS);
     let id = add(&mut world, "a", moves());
     world.expire(1).unwrap();
     let doubt = world.last.events.iter().find(|event| matches!(event.fact, EventKind::FileEventsInDoubt { .. }));
@@ -113,7 +113,7 @@ fn a_session_in_doubt_makes_a_job_and_a_removed_automation_leaves_nothing() {
 
 #[test]
 fn a_due_time_is_judged_once_and_can_then_become_late() {
-    let (mut world, _) = logged_in(level::AUTOMATIONS);
+    let (mut world, _) = logged_in(level::JOB_METHODS);
     let id = add(&mut world, "a", AutomationSpec { move_to: None, trigger: deadline(&[360], 12), ..moves() });
     step(&mut world, 1, &id, AutomationStep::Claim(Queue::Clock)).unwrap();
     use Outcome::{Late, Missing, OnTime};
@@ -135,7 +135,7 @@ fn deadline(minutes: &[u16], within_hours: u16) -> Trigger {
 
 #[test]
 fn bad_input_is_refused_with_its_field() {
-    let (mut world, _) = logged_in(level::AUTOMATIONS);
+    let (mut world, _) = logged_in(level::JOB_METHODS);
     for (field, spec) in [
         ("move_to", AutomationSpec { move_to: to(Some("nowhere"), "/"), ..moves() }),
         ("move_to", AutomationSpec { move_to: to(None, "/%role%"), ..moves() }),
@@ -156,7 +156,7 @@ fn bad_input_is_refused_with_its_field() {
 
 #[test]
 fn a_target_folder_stays_and_the_numbers_of_automations_are_bounded() {
-    let (mut world, _) = logged_in(level::AUTOMATIONS);
+    let (mut world, _) = logged_in(level::JOB_METHODS);
     let absent = WriteCondition::Absent;
     world.run(RoleSpec::put(Put { name: kept("r"), expected: absent, spec: RoleSpec::default() })).unwrap();
     let folder = FolderSpec { root: Some(root("inbox")), ..folder_spec("/inbox") };
@@ -202,13 +202,8 @@ fn the_patterns_of_a_role_are_bounded_and_older_ones_can_shrink() {
 }
 
 #[test]
-fn an_automation_needs_its_feature_level() {
-    assert_eq!(put("a", moves()).needs_level(), Some((level::AUTOMATIONS, "an automation")));
-}
-
-#[test]
 fn a_restore_stops_automations_and_gives_their_jobs_up() {
-    let (mut world, session) = logged_in(level::AUTOMATIONS);
+    let (mut world, session) = logged_in(level::JOB_METHODS);
     let id = add(&mut world, "a", moves());
     let disabled = add(&mut world, "b", AutomationSpec { is_disabled: true, ..moves() });
     world.record_files(vec![arrival(session, None, "/in/a", 1)]);

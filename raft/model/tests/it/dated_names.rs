@@ -1,6 +1,5 @@
 //! Tests the dates in a deadline's patterns for names.
 
-use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{AutomationSpec, CalendarDate, Deadline, Trigger, rights, with_dates};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -41,9 +40,9 @@ fn only_a_deadline_fills_in_its_date_and_a_pattern_still_matches_its_own_text() 
         ("/p-2027-01-13", [false, true, true]),
     ] {
         let mismatches = [
-            deadline.path_mismatch_on(path.as_bytes(), ORDERED_JOBS, &in_january),
-            deadline.path_mismatch(path.as_bytes(), ORDERED_JOBS),
-            arrival.path_mismatch(path.as_bytes(), ORDERED_JOBS),
+            deadline.path_mismatch_on(path.as_bytes(), &in_january),
+            deadline.path_mismatch(path.as_bytes()),
+            arrival.path_mismatch(path.as_bytes()),
         ];
         assert_eq!(mismatches.map(|why| why.is_none()), expected, "{path}");
     }

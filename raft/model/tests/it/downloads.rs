@@ -23,7 +23,7 @@ pub struct Reader {
 
 impl Reader {
     pub fn new() -> Reader {
-        let (mut world, session) = logged_in(level::RESUMED_DOWNLOADS);
+        let (mut world, session) = logged_in(level::ORDERED_JOBS);
         let spec = AutomationSpec {
             trigger: Trigger::Download,
             path: "/".into(),

@@ -208,17 +208,6 @@ fn only_a_reader_without_a_quota_stands_above_a_quota() {
 }
 
 #[test]
-fn what_an_older_member_could_not_read_or_verify_waits_for_the_level() {
-    let create = |username, spec| {
-        Command::CreateUser(CreateUser { username: name(username), spec }).needs_level().map(|need| need.0)
-    };
-    assert_eq!(create("ann", spec("a")), None);
-    assert_eq!(create("zoë", spec("a")), Some(IMPORTS));
-    assert_eq!(create("ann", user("ann").spec), Some(IMPORTS));
-    assert_eq!(create("ann", UserSpec { role: Some(kept("far east")), ..spec("a") }), Some(IMPORTS));
-}
-
-#[test]
 fn a_user_that_was_taken_over_is_put_back_after_any_number_of_runs() {
     let mut world = world();
     world.run(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();

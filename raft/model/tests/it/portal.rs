@@ -26,12 +26,17 @@ fn granting(rights: &[&str]) -> UserPatch {
     UserPatch { rules: vec![Rule::Portal(rights.iter().map(ToString::to_string).collect())], ..UserPatch::default() }
 }
 
+/// The first level at which links have options.
+const GUIDED_PORTAL: u32 = 14;
+/// The first level at which the state lists what a visit has sent through a drop link.
+const REPEATED_DROPS: u32 = 15;
+
 pub fn with_portal() -> World {
     with_portal_at(level::PORTAL)
 }
 
 pub fn with_guided_portal() -> World {
-    with_portal_at(level::GUIDED_PORTAL)
+    with_portal_at(GUIDED_PORTAL)
 }
 
 /// Returns a world with a link that gives a folder.
@@ -101,7 +106,7 @@ fn open_by_link(world: &mut World, link: LinkId) -> Option<SessionId> {
 fn create_link(world: &mut World, number: u8, max_uses: u32) -> Result<LinkId, Refusal> {
     step(world, PortalStep::IssueTicket(ticket(255)))?;
     let mut spec = drop_link(number, max_uses);
-    spec.options.tracks_transfers = world.state.feature_level() >= level::GUIDED_PORTAL;
+    spec.options.tracks_transfers = world.state.feature_level() >= GUIDED_PORTAL;
     let create = PortalStep::CreateLink { spec, ticket: [255; 16] };
     step(world, create).map(|_| LinkId::of(&[number; 16]))
 }
@@ -300,15 +305,13 @@ fn a_link_outlives_a_password_but_not_its_revocation_its_home_or_its_owner() {
 }
 
 #[test]
-fn a_denial_takes_from_the_rule_and_an_older_member_prevents_both() {
+fn a_denial_takes_from_the_rule() {
     let mut world = with_portal();
     for (denial, rights) in [("shares-disabled", 4), ("write-disabled", 0)] {
         update(&mut world, UserPatch { rules: vec![Rule::WebClient(vec![denial.into()])], ..UserPatch::default() });
         assert_eq!(demo(&world).rules.portal_rights().count(), rights);
         assert!(create_link(&mut world, 1, 1).is_err());
     }
-    let update = UpdateUser { username: name("demo"), expected_revision: None, patch: granting(&["files"]) };
-    assert_eq!(Command::UpdateUser(update).needs_level(), Some((level::PORTAL, "the portal")));
 }
 
 #[test]
@@ -357,7 +360,7 @@ fn a_link_that_an_earlier_version_has_spent_stays_spent() {
 }
 
 pub fn with_drop_link(max_uses: u32) -> (World, LinkId) {
-    let mut world = with_portal_at(level::REPEATED_DROPS);
+    let mut world = with_portal_at(REPEATED_DROPS);
     let link = create_link(&mut world, 1, max_uses).unwrap();
     (world, link)
 }
@@ -420,7 +423,7 @@ fn the_dropped_files_go_with_their_link() {
 
 #[test]
 fn a_link_remembers_64_downloads_before_level_15_and_1000_from_then_on() {
-    for (level, remembered) in [(level::GUIDED_PORTAL, 64), (level::GUEST_ARCHIVES, 1_000)] {
+    for (level, remembered) in [(GUIDED_PORTAL, 64), (level::GUEST_ARCHIVES, 1_000)] {
         let (mut world, link) = with_folder_link(level, 1_001);
         for file in 0..=1_000 {
             step(&mut world, PortalStep::BeginTransfer { link, transfer: download(0, file).own }).unwrap();

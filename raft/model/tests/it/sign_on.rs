@@ -13,7 +13,7 @@ pub fn person(name: &str, subject: &str) -> Person {
 
 /// Returns a world with the user `demo` and the admin `boss`, and the admin's revision.
 pub fn with_boss() -> (World, LogIndex) {
-    let mut world = with_portal_at(level::SIGN_ON_LOGINS);
+    let mut world = with_portal_at(level::FEATURE_LEVEL);
     let put = Put { name: kept("boss"), expected: WriteCondition::Absent, spec: admin_spec() };
     world.run(Command::PutAdmin(put)).unwrap();
 
@@ -69,7 +69,7 @@ fn sign_on(world: &mut World, number: u8, person: Person) -> Reply {
 }
 
 fn with_bound_user() -> World {
-    let mut world = with_portal_at(level::SIGN_ON_LOGINS);
+    let mut world = with_portal_at(level::FEATURE_LEVEL);
     bind(&mut world, "Ann").unwrap();
     world
 }
@@ -169,7 +169,7 @@ fn a_new_user_of_the_same_name_has_no_binding() {
 
 #[test]
 fn a_link_to_another_entry_of_a_directory_removes_the_binding() {
-    let mut world = with_portal_at(level::SIGN_ON_LOGINS);
+    let mut world = with_portal_at(level::FEATURE_LEVEL);
     let rules = vec![Rule::CheckedBy("corp".into())];
     update(&mut world, UserPatch { password_hash: Some(None), rules, ..UserPatch::default() });
     bind(&mut world, "ann").unwrap();
@@ -205,7 +205,7 @@ proptest! {
     fn bindings_follow_the_model(steps in prop::collection::vec((0..4_u8, 0..2_usize, 0..2_usize), 1..40)) {
         let names = ["ann", "bob"];
         let subjects = ["1", "2"];
-        let mut world = with_portal_at(level::SIGN_ON_LOGINS);
+        let mut world = with_portal_at(level::FEATURE_LEVEL);
         let mut bound = None;
         let mut pinned = None;
         let mut session = None;

@@ -80,7 +80,10 @@ async fn found(core: &Core, config: &Config) -> Result<(), String> {
     let member = |(node, address): (&NodeId, &PeerAddress)| (node.0, BasicNode::new(&address.peer));
     let members: BTreeMap<u64, BasicNode> = config.peers.iter().map(member).collect();
     core.raft.initialize(members).await.map_err(|error| error.to_string())?;
-    let mut commands = vec![Command::InitCluster(InitCluster { cluster_id: config.cluster_id.clone() })];
+    let mut commands = vec![
+        Command::InitCluster(InitCluster { cluster_id: config.cluster_id.clone() }),
+        Command::RaiseFeatureLevel(flotilla_model::level::FEATURE_LEVEL),
+    ];
     commands.extend(config.peers.iter().map(|(node, address)| {
         Command::PutNode(PutNode {
             node: *node,

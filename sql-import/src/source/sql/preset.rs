@@ -14,10 +14,8 @@ pub enum Preset {
     Sftpgo,
     /// mod_sql, with the tables of mod_sftp_sql and mod_quotatab_sql
     Proftpd,
-    #[value(alias = "pureftpd")]
     PureFtpd,
     /// Through pam_mysql
-    #[value(alias = "vsftpd")]
     VsftpdPam,
     Django,
     Laravel,

@@ -46,7 +46,7 @@ impl Status {
         self.activity.node(node.id)?.health.as_ref()
     }
 
-    /// Returns a node's state. An older node sends no report, so its lease decides.
+    /// Returns a node's state. A starting node sends no report, so its lease decides.
     pub fn state_of(&self, node: &NodeView) -> NodeState {
         match self.health(node) {
             _ if !node.answers => NodeState::NoAnswer,

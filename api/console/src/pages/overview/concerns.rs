@@ -243,7 +243,7 @@ fn not_serving(node: &NodeActivity) -> Option<Concern> {
 /// Names a node whose health is unknown, so that the card does not claim that all is well.
 fn without_report(node: &NodeActivity) -> Option<Concern> {
     let title = html! { b { (ui::text(&node.name)) } " sends no report" };
-    let detail = "It is starting or runs an older version. Its disks and refusals are not checked";
+    let detail = "It is starting. Its disks and refusals are not checked";
     (node.answers && node.health.is_none()).then(|| of_cluster(Tone::Soft, title, detail))
 }
 

@@ -12,8 +12,7 @@ use super::view::SettingsForm;
 use crate::fields::Fields;
 use crate::ui;
 
-/// The value which says that the boxes hold the list. A node of an older version knows no boxes. It refuses this value,
-/// and so cannot drop a restriction in silence.
+/// The value which says that the boxes hold the list.
 const AS_CHECKED: &str = "as-checked";
 
 pub struct ProtocolBoxes {

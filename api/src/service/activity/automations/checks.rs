@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_model::level::DATED_NAMES;
-use flotilla_model::{
-    AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User, Username, with_dates,
-};
+use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User, Username};
 use flotilla_session::events::notices::Notifier;
 
 use super::unannounced;
@@ -58,11 +55,6 @@ pub(super) fn stays_stopped(before: &AutomationSpec, after: &AutomationSpec) -> 
     before.is_stopped_by_restore && after.is_disabled && !is_unchanged
 }
 
-fn has_dated_name(spec: &AutomationSpec) -> bool {
-    let is_deadline = matches!(spec.trigger, Trigger::Missing(_));
-    is_deadline && spec.names.iter().any(|pattern| with_dates(pattern, |_| None).is_some())
-}
-
 impl Service {
     pub(super) fn notifier(&self) -> Result<&dyn Notifier, String> {
         let notifier = self.core.as_ref().and_then(|core| core.config().notifier.as_deref());
@@ -105,10 +97,6 @@ impl Service {
             self.notifier()
                 .and_then(|notifier| notifier.check_mail(address))
                 .map_err(|why| ApiError::field("mail", why))?;
-        }
-        if has_dated_name(spec) && !has_dated_name(&before) && state.feature_level() < DATED_NAMES {
-            let why = format!("a date needs feature level {DATED_NAMES}, so upgrade all nodes first");
-            return Err(ApiError::field("names", why));
         }
         let expects = matches!(spec.trigger, Trigger::Missing(_)) && !spec.is_disabled;
         if expects && state.users_selected_by(spec).nth(MAX_EXPECTING).is_some() {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use flotilla_archive::{ChainedEvent, DAY_MS, EventFilter, Gap, Search};
 use flotilla_model::command::WriteCondition;
 use flotilla_model::event::EventKind;
-use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{
     Automation, AutomationSpec, Command, CommandId, Deadline, FileEvent, FileVerb, LogIndex, Outcome, OutcomeReport,
     SUPERSEDED_WITHIN, State, Trigger, file_of,
@@ -247,7 +246,7 @@ impl Service {
         if let Some(why) = mismatch(state, &row.spec, &event) {
             return Ok(trial.end(format!("event {number} does not match ({why})")));
         }
-        if repeats_arrival(state, &row.spec, &event) {
+        if repeats_arrival(&row.spec, &event) {
             let summary =
                 format!("event {number} renames a file that has arrived before, so only a waiting job follows it");
             return Ok(trial.end(summary));
@@ -317,9 +316,9 @@ fn mismatch(state: &State, spec: &AutomationSpec, event: &ChainedEvent) -> Optio
     state.mismatch(spec, file, &event.details)
 }
 
-fn repeats_arrival(state: &State, spec: &AutomationSpec, event: &ChainedEvent) -> bool {
+fn repeats_arrival(spec: &AutomationSpec, event: &ChainedEvent) -> bool {
     let has_seen = |file| spec.has_seen_source_of(file, event.file().is_none());
-    state.feature_level() >= ORDERED_JOBS && spec.waits_for_arrivals() && event.job_file().is_some_and(has_seen)
+    spec.waits_for_arrivals() && event.job_file().is_some_and(has_seen)
 }
 
 /// Removes the waiting events whose place `event` takes, and returns whether it gets a job. Apply knows which jobs still
@@ -336,7 +335,7 @@ fn supersede(state: &State, spec: &AutomationSpec, event: &ChainedEvent, waiting
     if file.verb == FileVerb::Rename {
         match newest_at(waiting, &file.path) {
             Some(at) => _ = waiting.remove(at),
-            None if repeats_arrival(state, spec, event) => return false,
+            None if repeats_arrival(spec, event) => return false,
             None => {}
         }
     }

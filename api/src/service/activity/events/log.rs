@@ -9,9 +9,6 @@ use crate::clock::wall_ms;
 use crate::service::Service;
 use crate::service::callers::identity::split_actor;
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::events::log";
-
 impl Service {
     /// Logs each administrative change that this node applies, until the future is dropped. Changes older than this
     /// call are skipped, because they are replayed after a restart and were already logged.
@@ -36,7 +33,6 @@ impl Service {
                 // This happens only after a snapshot that skips more changes than are retained.
                 Err(EventsError::Compacted { through } | EventsError::ChangesCompacted { through }) => {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         sender = "change",
                         through,
                         "changes up to this event are told by other nodes alone"
@@ -62,7 +58,6 @@ fn log_change(event: &Event) {
     let changes: Vec<String> = changes.iter().map(before_and_after).chain(details).collect();
     let changes = changes.join("; ");
     tracing::info!(
-        target: LOG_TARGET,
         sender = "change",
         number = event.number,
         kind,

@@ -14,9 +14,6 @@ use crate::error::{ApiError, Code};
 use crate::service::callers::throttle::Attempt;
 use crate::service::{STATUS_BARRIER, Service};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_api::service::identity::password";
-
 /// The number of characters that are logged of an invalid admin name.
 const MAX_LOGGED_NAME: usize = 300;
 
@@ -61,7 +58,7 @@ impl Service {
             }
             _ => {
                 let ip = ip.map(|ip| ip.to_canonical().to_string()).unwrap_or_default();
-                tracing::info!(target: LOG_TARGET, sender = "login_admin", username = %name, ip, "login refused");
+                tracing::info!(sender = "login_admin", username = %name, ip, "login refused");
                 Err(refused("unknown admin or wrong password"))
             }
         }

@@ -31,7 +31,7 @@ pub(crate) enum Answer {
         asked_at: u64,
         report: Arc<NodeReport>,
     },
-    /// The node answers, but it is starting or runs an older version.
+    /// The node answers, but it is starting.
     NoReport,
     Silent,
 }

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use flotilla_archive::Gap;
-use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{AutomationSpec, CalendarDate, Deadline, MarkValue, Outcome, Trigger, with_dates};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
@@ -89,7 +88,7 @@ fn date_before(spec: &AutomationSpec, due: u64, days: u8) -> Option<CalendarDate
 /// Returns whether a matching path has the date that `due` needs. It does if the patterns have no date.
 pub fn has_date_of(spec: &AutomationSpec, path: &[u8], due: u64) -> bool {
     let is_dated = spec.names.iter().any(|pattern| with_dates(pattern, |_| None).is_some());
-    !is_dated || spec.path_mismatch_on(path, ORDERED_JOBS, &|days| date_before(spec, due, days)).is_none()
+    !is_dated || spec.path_mismatch_on(path, &|days| date_before(spec, due, days)).is_none()
 }
 
 /// Returns the patterns that have a date, as they read for `due`. The text is empty if there are none.

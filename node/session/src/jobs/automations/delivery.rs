@@ -90,8 +90,6 @@ pub(super) struct Delivery<'a> {
     numbered: &'a NumberedNames,
     /// The job's row, if it has one.
     file: Option<Arc<PendingFile>>,
-    /// Whether an earlier attempt may have had an effect that is not logged. That happens only below level 15.
-    pub is_retry: bool,
     pub done: Delivered,
     publication: Option<Publication>,
     /// Whether the log lacks a change of `done` or `publication`.
@@ -118,7 +116,6 @@ impl<'a> Delivery<'a> {
             session,
             numbered,
             file: state.pending_file(&run.id, event.number).cloned(),
-            is_retry: false,
             done: state.delivered(&run.id, event.number),
             publication: state.publication(&run.id, event.number).cloned(),
             has_news: false,
@@ -161,12 +158,10 @@ impl<'a> Delivery<'a> {
         Ok(true)
     }
 
-    /// Sets the file that the next log entry names. Below level 15 the log has no place for it.
+    /// Sets the file that the next log entry names.
     fn set_publication(&mut self, publication: &Publication) {
-        if self.run.logs_deliveries() {
-            self.publication = Some(publication.clone());
-            self.has_news = true;
-        }
+        self.publication = Some(publication.clone());
+        self.has_news = true;
     }
 
     /// Returns the step that logs how far the job has come.

@@ -169,7 +169,6 @@ impl<'a> Evidence<'a> {
     /// Applies a download, a removal or a rename to the arrivals that are not settled.
     fn follow_unsettled(&mut self, file: &FileEvent) {
         let spec = self.spec;
-        let level = self.state.feature_level();
 
         self.unsettled.retain_mut(|unsettled| {
             // A rename may concern a folder above the file.
@@ -183,7 +182,7 @@ impl<'a> Evidence<'a> {
                 unsettled.is_fetched = true;
             } else if file.verb == FileVerb::Rename {
                 unsettled.path = [&file.target, below].concat();
-                return spec.path_mismatch(&unsettled.path, level).is_none();
+                return spec.path_mismatch(&unsettled.path).is_none();
             }
             unsettled.is_fetched || file.verb != FileVerb::Delete
         });
@@ -284,7 +283,7 @@ impl<'a> Evidence<'a> {
 
         let Some(source) = &arrival.source else { return true };
         let paths = earlier_paths(self.history, self.state, self.user, source, arrival.number).await;
-        !paths.iter().any(|path| self.spec.path_mismatch(path, self.state.feature_level()).is_none())
+        !paths.iter().any(|path| self.spec.path_mismatch(path).is_none())
     }
 
     /// Returns the file that meets the deadline `due`. One that was late for the last deadline does not.

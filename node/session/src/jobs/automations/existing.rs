@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use flotilla_model::command::{FileReport, FileStep};
 use flotilla_model::event::Detail;
-use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{
     Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, GroupSpec, JobState, Loss, Mount, PendingFile,
     Queue, Root, SessionId, State, UploadMode, User, folder_key,
@@ -105,7 +104,7 @@ impl Core {
                 let is_known = is_kept && unlogged_keeper(&state, automation, &folder, path).is_none();
                 let former = if is_known { None } else { former_path(path) };
                 let meant = former.map_or_else(|| shown.clone(), |former| folder.client_path(&former));
-                let matches = spec.path_mismatch(&meant, ORDERED_JOBS).is_none();
+                let matches = spec.path_mismatch(&meant).is_none();
 
                 let is_delivered = spec.is_in_own_target(&user.username, &shown)
                     || targets.iter().any(|root| holds(root, &folder.location, path));

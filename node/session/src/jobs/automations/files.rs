@@ -1,6 +1,6 @@
 //! The queue that copies and moves files. Its jobs share one session for each user.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,21 +36,13 @@ const DOUBT: &str = "a node stopped during a session of the user";
 
 type SharedSession = Arc<OnceCell<(Slotless, Arc<Session>)>>;
 
+#[derive(Default)]
 pub(super) struct Files {
-    /// The newest job without a row that an earlier runner may have begun.
-    begun_before: u64,
-    /// The jobs without a row that this runner has begun and not completed.
-    begun: Mutex<BTreeSet<u64>>,
     sessions: Mutex<HashMap<Username, (SharedSession, Instant)>>,
     numbered: NumberedNames,
 }
 
 impl Files {
-    pub fn new(run: &Run) -> Files {
-        let begun_before = run.current().map_or(u64::MAX, |(_, queue)| queue.through);
-        Files { begun_before, begun: Mutex::default(), sessions: Mutex::default(), numbered: NumberedNames::default() }
-    }
-
     async fn session_of(&self, run: &Run, user: &User) -> Result<(SharedSession, Arc<Session>), String> {
         let is_usable =
             |(_, session): &(_, Arc<Session>)| session.check().is_ok() && session.incarnation == user.incarnation;
@@ -71,14 +63,13 @@ impl Files {
         Ok((shared, session))
     }
 
-    /// Logs that the job may have an effect from now on, and returns whether an earlier attempt may have had one.
-    async fn begin(&self, run: &Run, job: u64) -> Result<bool, Delay> {
-        let (is_retry, step) = match run.state().pending_file(&run.id, job) {
-            Some(file) => (file.has_begun, (!file.has_begun).then_some(QueueStep::Begin(job))),
+    /// Logs that the job may have an effect from now on.
+    async fn begin(&self, run: &Run, job: u64) -> Result<(), Delay> {
+        let step = match run.state().pending_file(&run.id, job) {
+            Some(file) => (!file.has_begun).then_some(QueueStep::Begin(job)),
             None => {
                 let is_logged = run.current().is_some_and(|(_, queue)| queue.through >= job);
-                let is_retry = !self.begun.lock().insert(job) || job <= self.begun_before;
-                (is_retry, (!is_logged).then_some(QueueStep::Advance(job)))
+                (!is_logged).then_some(QueueStep::Advance(job))
             }
         };
 
@@ -87,7 +78,7 @@ impl Files {
         {
             return Err(Delay::failure("another node runs the automation"));
         }
-        Ok(is_retry)
+        Ok(())
     }
 
     async fn deliver(
@@ -101,7 +92,7 @@ impl Files {
         let event = &events[0];
         let job = event.number;
         let (_shared, session) = self.session_of(run, user).await.map_err(Delay::failure)?;
-        let has_begun = self.begin(run, job).await?;
+        self.begin(run, job).await?;
 
         if !run.is_pending(job) {
             // An arrival has superseded the job, so apply ignores the report.
@@ -115,10 +106,6 @@ impl Files {
         let mut jobs =
             Vec::from_iter(batch.map(|event| Delivery::new(run, automation, event, &session, &self.numbered)));
 
-        // Below level 15, `automation run` leaves it to equal bytes to show an earlier delivery.
-        let was_found = matches!(event.fact, EventKind::FileFound { automation: Some(_), .. });
-        jobs[0].is_retry = (has_begun || was_found) && !run.logs_deliveries();
-
         let delivered = if jobs[0].is_recorded() {
             match jobs[0].remove_kept().await {
                 Ok(()) => return Ok(vec![None]),
@@ -129,10 +116,7 @@ impl Files {
         };
 
         let (outcome, reason) = match delivered {
-            Ok(outcome) => {
-                self.begun.lock().remove(&job);
-                (outcome, String::new())
-            }
+            Ok(outcome) => (outcome, String::new()),
             Err(Stop::Passing(reason)) => return Err(Delay::failure(reason)),
             Err(Stop::NoRoom(reason)) => return Err(Delay { cause: Cause::NoRoom, reason }),
             Err(Stop::BeingWritten(reason)) => return Err(Delay { cause: Cause::BeingWritten, reason }),
@@ -258,7 +242,7 @@ async fn recheck_user(run: &Run, automation: &Automation, event: &Event) -> Resu
 /// Looks for the files that a node's death has left without a job. Returns what to report, unless there is none.
 async fn resolve_doubt(run: &Run, automation: &Automation, user: Option<&User>) -> Option<String> {
     let unresolved = Some(format!("{DOUBT}, so a file may have no job"));
-    let Some(user) = user.filter(|_| automation.spec.trigger == Trigger::Arrival && run.has_ordered_jobs()) else {
+    let Some(user) = user.filter(|_| automation.spec.trigger == Trigger::Arrival) else {
         return unresolved;
     };
     let Ok(Ok(found)) = timeout(SEARCH_TIMEOUT, run.core.existing_files(automation, user)).await else {

@@ -252,7 +252,7 @@ impl<'a> Outbox<'a> {
         };
         let value = refusal.map(refused);
 
-        if self.run.has_ordered_jobs() && self.run.state().automation_mark(&self.run.id, &subject) != value.as_ref() {
+        if self.run.state().automation_mark(&self.run.id, &subject) != value.as_ref() {
             self.run.step(QueueStep::Mark { subject, value, report: None }).await;
         }
     }

@@ -334,10 +334,6 @@ impl<W: Worker> Runner<'_, W> {
     /// Returns a job that may start, and the jobs behind it that nothing else holds up.
     fn batch_from(&self, first: u64, line: &Line) -> Vec<u64> {
         let mut batch = vec![first];
-        if !self.run.logs_deliveries() {
-            return batch;
-        }
-
         let state = self.run.state();
         let first_failed = self.holders.first(line, |_| true);
         for (rank, job) in self.order.followers(first).take(MAX_STEPS - 1) {
@@ -418,8 +414,7 @@ impl<W: Worker> Runner<'_, W> {
 
         // New jobs wait for the next look at the state, so that a runner which keeps up gets batches too.
         let ready = self.review(&state, &line);
-        let gathers = self.run.logs_deliveries();
-        self.ready.extend(ready.into_iter().filter(|job| !gathers || !new.contains(job)));
+        self.ready.extend(ready.into_iter().filter(|job| !new.contains(job)));
     }
 
     fn end_attempt(&mut self, state: &State, number: u64, result: Result<(), Delay>) {

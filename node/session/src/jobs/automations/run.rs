@@ -8,7 +8,6 @@ use flotilla_archive::{ChainedEvent, Search, text};
 use flotilla_cluster::{Lease, RetriedCommand, RetryPolicy};
 use flotilla_model::command::{AutomationCommand, AutomationStep, QueueStep};
 use flotilla_model::event::EventKind;
-use flotilla_model::level::{LOGGED_DELIVERIES, ORDERED_JOBS};
 use flotilla_model::{
     Automation, AutomationId, Command, Event, JobState, Outcome, OutcomeReport, PendingFile, Queue, QueueState, State,
     file_of,
@@ -79,16 +78,6 @@ impl Run {
 
     pub fn state(&self) -> Arc<State> {
         self.core.services.cluster.state()
-    }
-
-    /// Returns whether all nodes know the steps that need the rows of pending files.
-    pub fn has_ordered_jobs(&self) -> bool {
-        self.state().feature_level() >= ORDERED_JOBS
-    }
-
-    /// Returns whether all nodes know hidden copies, and commands with several steps.
-    pub fn logs_deliveries(&self) -> bool {
-        self.state().feature_level() >= LOGGED_DELIVERIES
     }
 
     pub fn stuck_time(&self) -> Duration {
@@ -162,18 +151,9 @@ impl Run {
         self.submit(AutomationStep::Run(self.queue, step)).await
     }
 
-    /// Like [`Self::step`], for several steps. From level 15 they share one entry.
+    /// Like [`Self::step`], for several steps. They share one entry.
     pub async fn steps(&self, steps: Vec<QueueStep>) -> bool {
-        if !steps.is_empty() && self.logs_deliveries() {
-            return self.submit(AutomationStep::RunAll(self.queue, steps)).await;
-        }
-
-        for step in steps {
-            if !self.step(step).await {
-                return false;
-            }
-        }
-        true
+        steps.is_empty() || self.submit(AutomationStep::RunAll(self.queue, steps)).await
     }
 
     async fn submit(&self, step: AutomationStep) -> bool {
@@ -217,7 +197,7 @@ impl Run {
             Queue::Files => state.has_job(&self.id, Queue::Files, JobState::Stuck, job),
             queue => state.jobs(&self.id, queue, JobState::Stuck).next().is_some(),
         };
-        state.feature_level() >= ORDERED_JOBS && !is_reported
+        !is_reported
     }
 
     /// Reports a stuck job. `holder` is the failed job that holds its line.

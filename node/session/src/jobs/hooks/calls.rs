@@ -7,7 +7,6 @@ use flotilla_archive::History;
 use flotilla_cluster::report::HookFailure;
 use flotilla_cluster::{Clock, Cluster, SystemClock};
 use flotilla_model::command::{FilesCommand, MAX_BATCH};
-use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{AutomationSpec, FileVerb, PendingAction};
 use tokio::time::{sleep, timeout};
 
@@ -106,7 +105,7 @@ async fn settle(cluster: &dyn Cluster, numbers: &[u64], outcome: &Result<(), Str
     for pending in numbers.iter().filter_map(|number| state.pending_action(*number)) {
         record(pending.event.verb.name(), &pending.event, outcome.clone());
     }
-    if let Some(reason) = outcome.clone().err().filter(|_| state.feature_level() >= FULL_HISTORY) {
+    if let Err(reason) = outcome.clone() {
         submit(cluster, FilesCommand::GiveUp { actions: numbers.to_vec(), reason }).await;
         return;
     }

@@ -41,9 +41,6 @@ impl Core {
         }
 
         let step = PortalStep::CreateLink { spec, ticket: ticket.digest };
-        if step.level() > self.state().feature_level() {
-            return Err(PortalRefusal::Invalid("labels and subfolders need all of the server's nodes upgraded".into()));
-        }
         self.submit_for(connection, user, step).await
     }
 
@@ -112,16 +109,13 @@ impl Core {
     }
 
     /// Logs a step that spends or returns something of a guest's link. Fails with `Unknown` if the link does not allow
-    /// the step, or if an older node would not know it.
+    /// the step.
     pub async fn submit_for_guest(
         &self,
         connection: &Connection,
         guest: &Guest,
         step: PortalStep,
     ) -> Result<(), PortalRefusal> {
-        if step.level() > self.state().feature_level() {
-            return Err(PortalRefusal::Unknown);
-        }
         self.submit_for(connection, &guest.owner, step).await
     }
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use flotilla_archive::{EventFilter, LinkSelection, NewerConditions, Search};
 use flotilla_model::command::PortalStep;
-use flotilla_model::level::LINK_HISTORY;
 use flotilla_model::{Link, LinkId, SecretDigest, User};
 use tokio::time::timeout;
 
@@ -28,8 +27,7 @@ impl Core {
         link: LinkId,
         reason: &str,
     ) {
-        if self.state().feature_level() < LINK_HISTORY || !self.link_refusals.admit(Some(&owner.username), link, reason)
-        {
+        if !self.link_refusals.admit(Some(&owner.username), link, reason) {
             return;
         }
 
@@ -70,7 +68,7 @@ impl Core {
 
     /// The state forgets a revoked link, so only the history knows its owner.
     fn record_if_revoked(self: &Arc<Self>, connection: &Arc<Connection>, link: LinkId) {
-        if self.state().feature_level() < LINK_HISTORY || !self.link_refusals.admit(None, link, "") {
+        if !self.link_refusals.admit(None, link, "") {
             return;
         }
 

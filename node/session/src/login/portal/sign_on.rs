@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::command::PortalStep;
-use flotilla_model::level::SIGN_ON_LOGINS;
 use flotilla_model::{Person, SIGN_ON, State, User};
 
 use super::{PortalRefusal, new_ticket, unavailable};
@@ -24,9 +23,6 @@ impl Core {
         lifetime: Duration,
     ) -> Result<String, PortalRefusal> {
         self.services.cluster.refusal_barrier(ELECTION_WAIT).await.map_err(unavailable)?;
-        if self.state().feature_level() < SIGN_ON_LOGINS {
-            return Err(unavailable("sign-on needs all nodes upgraded"));
-        }
 
         let known = bound_user(&self.state(), person)?;
         match self.confirm_pass(&self.pass_login(connection, &known, SIGN_ON), &known, None, Duration::ZERO).await {

@@ -9,7 +9,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::event::Detail;
-use flotilla_model::level::{RESUMED_DOWNLOADS, RESUMED_UPLOADS};
 use flotilla_model::{ByteRanges, FileEvent, FileStatus, FileVerb, NotedUpload, SentBytes};
 use flotilla_vfs::{File, FileStat, NoGuard};
 use parking_lot::Mutex;
@@ -271,10 +270,6 @@ impl Transfer {
 
         let has_reached_end = sent.ranges.end() >= sent.size;
         let mut details = vec![Detail::ReachedEnd(has_reached_end)];
-        if state.feature_level() < RESUMED_DOWNLOADS {
-            return details;
-        }
-
         if download.status == FileStatus::Ok && has_reached_end && !sent.ranges.cover(sent.size) {
             details.push(Detail::Skipped);
         }
@@ -323,8 +318,7 @@ impl Transfer {
         let remark = if leaves_partial_file { "a partial file stands: " } else { "" };
         let mut details = Vec::from_iter(failure.map(|failure| Detail::reason(format!("{remark}{failure}"))));
 
-        let knows_parts = mount.session.state().feature_level() >= flotilla_model::level::ORDERED_JOBS;
-        if failure.is_some() && leaves_partial_file && self.has_changed() && knows_parts {
+        if failure.is_some() && leaves_partial_file && self.has_changed() {
             details.push(Detail::Partial);
         }
         if failure.is_none()
@@ -335,15 +329,12 @@ impl Transfer {
 
             let is_new = !self.is_edit() && self.sent_bytes().is_none_or(|opened| opened.size == 0);
             let version = mount.version_of(&found, is_new);
-            let is_partial = version.is_some() && knows_parts && !is_new && logged.size < found.size;
+            let is_partial = version.is_some() && !is_new && logged.size < found.size;
             details.extend(version);
             details.extend(is_partial.then_some(Detail::Partial));
-
-            let is_readable = mount.session.state().feature_level() >= flotilla_model::level::PORTAL;
-            details.extend(self.checksum.get().copied().filter(|_| is_readable).map(Detail::Sha256));
+            details.extend(self.checksum.get().copied().map(Detail::Sha256));
         }
-        details
-            .extend(self.resumed_at.lock().take().filter(|_| mount.session.state().feature_level() >= RESUMED_UPLOADS));
+        details.extend(self.resumed_at.lock().take());
 
         let reported = if self.skips_hook.load(Ordering::Relaxed) {
             mount.session.record(event, details).await

@@ -8,9 +8,6 @@ use super::Mount;
 use crate::files::FileError;
 use crate::ledger::{AccountHandle, CaptureGuard};
 
-/// The released target of the log line below. Filters in `log.level` may use it.
-const LOG_TARGET: &str = "flotilla_session::session::mount::uploads";
-
 impl Mount {
     /// Frees the quota of the file that an operation removed or replaced, and returns the operation's result. It does
     /// so even if a later step failed, as when the session is ended during a folder sync.
@@ -83,7 +80,7 @@ async fn measure(account: Arc<AccountHandle>, captured: Box<dyn CapturedFile>) -
         Ok(Some(claim)) => return Some(claim),
         Ok(None) => account.mark(),
         Err(error) => {
-            tracing::warn!(target: LOG_TARGET, sender = "credit", %error, "caught file could not be measured: account marked for a scan");
+            tracing::warn!(sender = "credit", %error, "caught file could not be measured: account marked for a scan");
             account.mark();
         }
     }

@@ -42,11 +42,7 @@ impl Mount {
     /// Removes the partial file of an interrupted upload. Its record in the Raft log stays, so that a resuming client
     /// does not append to an old file at that name (protocol rule 11.7).
     pub(crate) async fn remove_part(&self, file: &str) -> Result<(), FileError> {
-        let step = if self.session.log_supports_replacements() {
-            NoteStep::DropPart { has_failed: false }
-        } else {
-            NoteStep::Forget
-        };
+        let step = NoteStep::DropPart { has_failed: false };
         if self.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
     }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use flotilla_model::command::FileReport;
 use flotilla_model::event::Detail;
-use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{
     AutomationSpec, EventMount, FileEvent, FileStatus, FileVerb, Permission, Root, State, User, file_of, version_in,
 };
@@ -19,7 +18,7 @@ const MAX_NEIGHBOURS: usize = 10_000;
 
 /// Returns whether any automation may announce the files of other users.
 pub(crate) fn are_in_use(state: &State) -> bool {
-    state.feature_level() >= ORDERED_JOBS && state.announcing_automations().next().is_some()
+    state.announcing_automations().next().is_some()
 }
 
 /// Returns whether another user may be told of files at or below the event's path.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use flotilla_model::command::{AutomationCommand, AutomationStep, FileReport};
 use flotilla_model::event::Detail;
-use flotilla_model::level::LOGGED_PLACEHOLDERS;
 use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, JobState, Queue, Trigger, User};
 use flotilla_vfs::{FileKind, FileStat, InodeName};
 
@@ -52,7 +51,7 @@ impl Mount {
     /// upload's own event comes only at its end, which may be after the verdict.
     pub(crate) async fn report_placeholder(&self, path: &VPath, stored: &FileStat) -> Result<(), FileError> {
         let state = self.session.state();
-        if stored.size > 0 || state.feature_level() < LOGGED_PLACEHOLDERS {
+        if stored.size > 0 {
             return Ok(());
         }
         let Some(version) = self.version_of(stored, false) else { return Ok(()) };

@@ -7,9 +7,6 @@ use crate::files::path::VPath;
 use crate::session::RequestSource;
 use crate::session::mount::Mount;
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_session::session::mount::command_log";
-
 /// The command-specific fields of a log line. Fields that are `None` are omitted.
 #[derive(Default)]
 pub(crate) struct Line<'a> {
@@ -47,8 +44,7 @@ impl Mount {
     ) {
         let time = |seconds| Some(DateTime::from_timestamp(seconds, 0)?.format("%FT%T").to_string());
         tracing::info!(
-            target: LOG_TARGET,
-             sender,
+            sender,
             local_addr = %self.session.connection.local(),
             remote_addr = %self.session.connection.remote(),
             username = %self.session.username,

@@ -3,7 +3,6 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_model::event::Detail;
-use flotilla_model::level::{ORDERED_JOBS, TRUNCATIONS};
 use flotilla_model::{FileEvent, FileStatus, FileVerb, Permission};
 use flotilla_vfs::{FileKind, InodeName};
 
@@ -25,7 +24,7 @@ impl Mount {
             username: self.session.username.clone(),
             role: self.user().ok().and_then(|user| user.role.clone()),
             address: self.session.connection.remote().ip().to_string(),
-            protocol: self.session.connection.stored_protocol(&self.session.state(), name, is_transfer),
+            protocol: self.session.connection.stored_protocol(name, is_transfer),
             home: self.session.home.location().clone(),
             mounts: Vec::from_iter(self.folder.clone()),
             path: path.map(|path| self.client_path(path).absolute()).unwrap_or_default(),
@@ -87,9 +86,6 @@ impl Mount {
 
     /// Reports that a stored file was given another size. `target` is from [`Self::link_target`].
     pub(crate) async fn report_truncation(&self, path: &VPath, target: Vec<u8>, size: u64) -> Result<(), FileError> {
-        if self.session.state().feature_level() < TRUNCATIONS {
-            return Ok(());
-        }
         let event = FileEvent { size, target, ..self.event(FileVerb::Truncate, RequestSource::current(), Some(path)) };
         self.session.report(event, Vec::new()).await
     }
@@ -102,8 +98,7 @@ impl Mount {
     pub(crate) async fn report_move(&self, path: &VPath, size: u64, target: &[u8]) -> Result<(), FileError> {
         // A tenant reads its users' events, and must not learn the operators' folders.
         let has_role = self.session.user_record().is_ok_and(|user| user.role.is_some());
-        let names_target = !has_role && self.session.state().feature_level() >= ORDERED_JOBS;
-        self.report_delete(path, size, Vec::from_iter(names_target.then(|| Detail::MovedTo(target.to_vec())))).await
+        self.report_delete(path, size, Vec::from_iter((!has_role).then(|| Detail::MovedTo(target.to_vec())))).await
     }
 
     async fn report_delete(&self, path: &VPath, size: u64, details: Vec<Detail>) -> Result<(), FileError> {

@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use flotilla_model::command::PortalStep;
-use flotilla_model::level::GUIDED_PORTAL;
 use flotilla_model::{Link, State};
 
 use crate::files::FileError;
@@ -37,10 +36,6 @@ impl Mount {
 
     /// Returns the working links of all owners to `path` and to the folders below it.
     fn links_at(&self, state: &State, path: &VPath) -> Vec<Arc<Link>> {
-        if state.feature_level() < GUIDED_PORTAL {
-            return Vec::new();
-        }
-
         let (_, location) = self.location_of(path);
         let links = state.links_to_folder(&self.location().storage, location.as_bytes());
         links.into_iter().filter(|link| state.link_obstacle(link, wall_time()).is_none()).cloned().collect()

@@ -13,9 +13,6 @@ use crate::rules::Operation;
 use crate::session::mount::Mount;
 use crate::session::{RequestSource, Session};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_session::session::mount::refusal";
-
 /// The length to which a path is cut in the log. A path that leads to no mount is also cut in the history.
 const MAX_SHOWN_BYTES: usize = 256;
 
@@ -63,8 +60,7 @@ impl Session {
             event.mounts.extend(other.folder.clone().filter(|_| other.at != mount.at));
         }
         tracing::info!(
-            target: LOG_TARGET,
-             sender = "command_refused",
+            sender = "command_refused",
             operation = verb.name(),
             remote_addr = %self.connection.remote(),
             username = %self.username,
@@ -114,8 +110,7 @@ impl Mount {
         }
         let event = self.failed_event(verb, &path, error);
         tracing::info!(
-            target: LOG_TARGET,
-             sender = "open_refused",
+            sender = "open_refused",
             operation = verb.name(),
             remote_addr = %session.connection.remote(),
             username = %session.username,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use flotilla_archive::History;
 use flotilla_model::command::FileReport;
 use flotilla_model::event::Detail;
-use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{Automation, FileEvent, FilePlace, FileStatus, State, Trigger};
 use tokio::time::Instant;
 
@@ -25,9 +24,6 @@ impl Mount {
     pub(super) async fn report_files_in(&self, rename: &FileEvent, to: &VPath) -> Result<(), FileError> {
         let state = self.session.state();
         let user = self.session.user_record()?;
-        if state.feature_level() < ORDERED_JOBS {
-            return Ok(());
-        }
 
         // The rename stands in any case. A file that stays aside has its job reported as `gone`.
         let _ = self.put_back_taken_files(rename, to).await;
@@ -112,6 +108,6 @@ fn arrives(state: &State, automations: &[&Arc<Automation>], file: &FileEvent) ->
     automations.iter().any(|automation| {
         let has_job = || state.pending_file_at(&automation.id(), FilePlace::in_event(file, &file.path)).is_some();
         let is_new = !automation.spec.has_seen_source_of(file, true);
-        automation.spec.path_mismatch(&file.target, ORDERED_JOBS).is_none() && (is_new || has_job())
+        automation.spec.path_mismatch(&file.target).is_none() && (is_new || has_job())
     })
 }

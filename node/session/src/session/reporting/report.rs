@@ -2,10 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use flotilla_model::command::{FileReport, FilesCommand};
+use flotilla_model::command::FileReport;
 use flotilla_model::event::Detail;
-use flotilla_model::level::{FULL_HISTORY, LINK_HISTORY};
-use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, Trigger, version_in};
+use flotilla_model::{FileEvent, FileStatus, FileVerb, Trigger, version_in};
 
 use super::announcements;
 use super::command_log::Line;
@@ -34,22 +33,16 @@ impl Session {
         let mut outcome = Ok(());
         match config.actions.as_ref().filter(|actions| actions.on.contains(action)) {
             None => {}
-            Some(actions) if actions.sync.contains(action) || !self.log_supports_uploads() => {
+            Some(actions) if actions.sync.contains(action) => {
                 let call = HookCall { moved_to: actions::move_target(&details), ..HookCall::new(action, &event) };
                 let agrees = actions.call(call).await;
                 let can_refuse = (event.verb, event.status) == (FileVerb::Upload, FileStatus::Ok);
-                if !agrees && can_refuse && actions.sync.contains(action) {
+                if !agrees && can_refuse {
                     (event.status, outcome) = (FileStatus::Failed, Err(FileError::RefusedByHook));
                     details.push(Detail::reason(FileError::RefusedByHook));
                 }
             }
-            Some(_) if self.state().feature_level() >= FULL_HISTORY => {
-                return self.enqueue(FileReport { event, details, owes_action: true }).await;
-            }
-            Some(_) => match self.submit(Command::Files(FilesCommand::Owe(Box::new(event.clone())))).await?.reply {
-                Ok(_) => return Ok(()),
-                Err(refusal) => _ = actions::record(action, &event, Err(refusal.to_string())),
-            },
+            Some(_) => return self.enqueue(FileReport { event, details, owes_action: true }).await,
         }
         outcome.and(self.record(event, details).await)
     }
@@ -58,7 +51,7 @@ impl Session {
     pub(crate) async fn record(&self, event: FileEvent, details: Vec<Detail>) -> Result<(), FileError> {
         let report = FileReport { event, details, owes_action: false };
         let is_wanted = self.services.config.file_events || self.may_concern_automations(&report);
-        if is_wanted && self.log_supports_uploads() {
+        if is_wanted {
             return self.enqueue(report).await;
         }
         self.log_found_files(announcements::of(&self.state(), &report)).await
@@ -115,7 +108,6 @@ impl Session {
     fn add_to_journal(&self, mut report: FileReport) -> u64 {
         if let Some(link) = self.connection.link.get()
             && report.event.verb == FileVerb::Upload
-            && self.state().feature_level() >= LINK_HISTORY
         {
             report.details.extend(guest::sent_path(link, &report.event.path).map(Detail::SentAs));
         }
@@ -147,7 +139,6 @@ impl Session {
             () = self.services.journal.logged(position) => {}
             () = self.lease_ends() => {}
         }
-        // Below feature level `FULL_HISTORY`, the journal passes over a batch whose lease has ended.
         if position > 0 && self.lease.is_dead() {
             Err(FileError::SessionOver(flotilla_cluster::RetryError::Over.to_string()))
         } else {

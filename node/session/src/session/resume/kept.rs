@@ -47,11 +47,6 @@ impl Resumes<'_> {
         self.kept_length(noted)
     }
 
-    /// Returns whether `stored` is a file that a noted upload to its name would replace.
-    pub(super) fn is_replaceable(&self, stored: &FileStat) -> bool {
-        stored.kind == FileKind::File && self.mount.session.log_supports_replacements()
-    }
-
     /// Returns the answer for a name without a stored file. Every view shows the part, if there is one.
     async fn show_at_free_name(
         &self,
@@ -76,7 +71,7 @@ impl Resumes<'_> {
         // curl asks for a download's size after its OPEN.
         let sent = self.mount.client_path(path).to_log_string();
         let is_read = self.mount.session.transfers().iter().any(|(_, open)| !open.upload && open.path == sent);
-        if is_read || !self.is_replaceable(&stored) {
+        if is_read || stored.kind != FileKind::File {
             return (stored.into(), of_stored);
         }
         let of_part = |length| Some(ShownSize::of_draft(noted, length));

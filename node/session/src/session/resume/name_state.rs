@@ -2,7 +2,7 @@
 
 use flotilla_drafts::{Draft, Flags, LastSize, NameState, Refusal, Start, decide};
 use flotilla_model::{NotedUpload, Permission, SecretDigest, UploadMode, UploadTarget};
-use flotilla_vfs::{FileStat, VfsError};
+use flotilla_vfs::{FileKind, FileStat, VfsError};
 
 use super::Resumes;
 use super::ended_notes::EndedNotes;
@@ -75,7 +75,7 @@ impl Resumes<'_> {
     }
 
     async fn find_draft(&self, work: &Work, path: &VPath, found: &mut Found) -> Result<(), FileError> {
-        if found.stored.is_some() && self.mount.session.log_supports_replacements() {
+        if found.stored.is_some() {
             // A node that lags would miss the note of a replacement, and let the client write into the old file.
             let caught_up = self.mount.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
             self.mount.session.check()?;
@@ -90,7 +90,7 @@ impl Resumes<'_> {
 
         // Another session may have finished its upload during the search for notes.
         found.stored = self.mount.stored_at(work, path, true).await?;
-        let noted = noted.filter(|_| found.stored.as_ref().is_none_or(|stored| self.is_replaceable(stored)));
+        let noted = noted.filter(|_| found.stored.as_ref().is_none_or(|stored| stored.kind == FileKind::File));
         found.state.draft = self.draft_of(noted.as_ref(), found.stored.as_ref());
 
         let cut = noted.filter(|_| found.state.draft != Draft::Blocked);
@@ -158,7 +158,7 @@ impl Resumes<'_> {
 
         let stored = self.mount.stored_at(work, path, true).await?;
         name.draft = self.draft_of(noted.as_ref(), stored.as_ref());
-        name.stored = stored.filter(|stored| self.is_replaceable(stored)).map(|stored| stored.size);
+        name.stored = stored.filter(|stored| stored.kind == FileKind::File).map(|stored| stored.size);
         if decide(Flags { read: true, ..Flags::default() }, name, Start::Never) == Err(Refusal::WrongSize) {
             return Err(being_replaced());
         }

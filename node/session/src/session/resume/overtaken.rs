@@ -50,10 +50,6 @@ impl Resumes<'_> {
     /// Returns the account's cut uploads with this file name. The portal's are left out, because a tag names their
     /// content.
     fn parts_named(&self, name: &[u8]) -> Vec<NotedUpload> {
-        if !self.mount.session.log_supports_replacements() {
-            return Vec::new();
-        }
-
         let state = self.mount.session.state();
         let named = state.resumable_uploads(self.mount.account_id).filter(|noted| noted.target.name == name);
         named.filter(|noted| noted.tag().is_none() && state.living_writer(noted).is_none()).cloned().collect()

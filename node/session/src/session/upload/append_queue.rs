@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use flotilla_model::command::NoteStep;
-use flotilla_model::level::APPEND_QUEUES;
 use flotilla_model::{State, UploadOrigin, UploadTarget};
 use flotilla_vfs::VfsError;
 use tokio::time::timeout;
@@ -65,10 +64,6 @@ impl Mount {
 
     /// Waits until the account's earlier appends to `path` have ended. Returns `None` if there can be no queue.
     pub(crate) async fn await_append_turn(&self, work: &Work, path: &VPath) -> Result<Option<AppendTurn>, FileError> {
-        if self.session.state().feature_level() < APPEND_QUEUES {
-            return Ok(None);
-        }
-
         let real_path = if self.root.has_objects() { None } else { self.real_path(work, path).await.ok() };
         let Some(target) = self.resumes().target_at(work, real_path.as_ref().unwrap_or(path)).await? else {
             return Ok(None);

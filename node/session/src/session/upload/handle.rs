@@ -292,7 +292,6 @@ impl OpenFile for UploadHandle {
             && self.upload.is_version.load(Ordering::Acquire)
             && !self.upload.is_stored()
             && !self.upload.is_unlinked()
-            && self.mount.session.log_supports_replacements()
         {
             self.upload.note_replacement(&self.mount).await?;
         }

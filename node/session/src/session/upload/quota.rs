@@ -107,8 +107,7 @@ impl UploadQuota {
             self.charge.raise_if_free(bytes, files, &work.guard).await
         };
         // Room that other nodes have reserved does not count as free here, so a user below its quota may borrow too.
-        let may_borrow = loan.is_none() && mount.session.log_supports_uploads();
-        if may_borrow && place.replaced(mount, work).await.is_some() && !is_free().await {
+        if loan.is_none() && place.replaced(mount, work).await.is_some() && !is_free().await {
             *loan = self.borrow(mount, work, place).await?;
         }
         mount.make_room(work, &self.charge, bytes, files).await

@@ -17,9 +17,6 @@ use crate::session::Work;
 use crate::session::file::{InPlaceFile, Transfer};
 use crate::session::mount::{Change, Mount};
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_session::session::verb::version";
-
 /// The file that gets a new version, with the permission checks for changing it.
 struct Target<'a> {
     mount: &'a Mount,
@@ -109,7 +106,7 @@ impl Mount {
         };
         let stored = stored.await;
         if let Err(error) = &stored {
-            tracing::warn!(target: LOG_TARGET, sender = "upload", %error, "file is stored without its time or mode");
+            tracing::warn!(sender = "upload", %error, "file is stored without its time or mode");
         }
         stored.ok()
     }

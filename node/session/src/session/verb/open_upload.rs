@@ -38,7 +38,7 @@ pub(super) async fn begin(
 ) -> Result<Arc<UploadHandle>, FileError> {
     let handle = mount.session.take_handle()?;
     let is_staged = !found.state.uploads_in_place || flags.whole.is_some() || continues;
-    let replaces = found.stored.is_some() && mount.session.log_supports_replacements();
+    let replaces = found.stored.is_some();
     let part = found.part.as_ref().filter(|_| continues);
 
     // The client may resume from an offset of its own. The name needs a note without a gap, because after a refusal

@@ -60,24 +60,31 @@ impl AutomationSpec {
             return Some("groups: the user is in none of them");
         }
 
-        if let Some(why) = self.path_mismatch(file_of(event), level) {
+        if let Some(why) = self.path_mismatch_at(level, file_of(event), &|_| None) {
             return Some(why);
         }
         let size = Detail::file_size(details).unwrap_or(event.size);
         (size < self.min_size).then_some("min_size: the file is smaller, or its size is unknown")
     }
 
-    /// Returns why a file at this path of the user's view does not match, at a feature level. A deadline's names may
-    /// have any date.
-    pub fn path_mismatch(&self, path: &[u8], level: u32) -> Option<&'static str> {
-        self.path_mismatch_on(path, level, &|_| None)
+    /// Returns why a file at this path of the user's view does not match. A deadline's names may have any date.
+    pub fn path_mismatch(&self, path: &[u8]) -> Option<&'static str> {
+        self.path_mismatch_on(path, &|_| None)
     }
 
     /// Like [`Self::path_mismatch`], for one due date. `date_before` is that of [`with_dates`].
     pub fn path_mismatch_on(
         &self,
         path: &[u8],
+        date_before: &dyn Fn(u8) -> Option<CalendarDate>,
+    ) -> Option<&'static str> {
+        self.path_mismatch_at(ORDERED_JOBS, path, date_before)
+    }
+
+    fn path_mismatch_at(
+        &self,
         level: u32,
+        path: &[u8],
         date_before: &dyn Fn(u8) -> Option<CalendarDate>,
     ) -> Option<&'static str> {
         let Some(below) = self.below(path) else { return Some("path: the file is in another folder") };
@@ -121,7 +128,7 @@ impl AutomationSpec {
             return false;
         }
 
-        let had_matched = self.path_mismatch(&rename.path, ORDERED_JOBS).is_none();
+        let had_matched = self.path_mismatch(&rename.path).is_none();
         let is_delivered = self.is_in_own_target(&rename.username, &rename.path);
         had_matched && (is_delivered || with_folder || self.move_to.is_none())
     }

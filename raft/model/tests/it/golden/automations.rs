@@ -11,7 +11,7 @@ use crate::world::*;
 
 #[test]
 fn the_records_of_level_13_stay_the_same() {
-    let ((mut world, session), mut now) = (logged_in(level::AUTOMATIONS), String::new());
+    let ((mut world, session), mut now) = (logged_in(level::JOB_METHODS), String::new());
     let mut run = |world: &mut World, id, command: Command| {
         world.run_as(id, command.clone()).unwrap();
         let entry = entry(command);

@@ -31,19 +31,3 @@ fn the_records_of_level_12_stay_the_same() {
     run(&mut world, CommandId::Unnumbered, Command::Login(LoginCommand::FetchHostKeys { session, keys: vec![key(1)] }));
     hold_against_golden("level_12.txt", &now, "the stored bytes or the behaviour of level 12 have changed");
 }
-
-#[test]
-fn each_quirk_waits_for_the_level() {
-    for rule in quirks() {
-        let rules = || Rules::from_iter([rule.clone()]);
-        let patch = UserPatch { rules: vec![rule.clone()], ..UserPatch::default() };
-        let group = GroupSpec { rules: rules(), ..group_spec(&[]) };
-        for command in [
-            Command::CreateUser(CreateUser { username: name("u"), spec: UserSpec { rules: rules(), ..spec("u") } }),
-            Command::UpdateUser(UpdateUser { username: name("u"), expected_revision: None, patch }),
-            Command::PutGroup(Put { name: kept("g"), expected: WriteCondition::Absent, spec: group }),
-        ] {
-            assert_eq!(command.needs_level().map(|(level, _)| level), Some(level::FTP_QUIRKS), "{command:?}");
-        }
-    }
-}

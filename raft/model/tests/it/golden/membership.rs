@@ -10,7 +10,7 @@ use crate::world::*;
 #[test]
 fn joins_with_the_secret_and_removals_of_members_stay_the_same() {
     let mut world = World::new(2);
-    world.run(Command::RaiseFeatureLevel(level::JOIN_SECRETS)).unwrap();
+    world.run(Command::RaiseFeatureLevel(level::SINGLE_OWNERS)).unwrap();
 
     let removal = RemoveMember { node: NodeId(2), voters: vec![NodeId(1)] };
     let mut now = String::new();

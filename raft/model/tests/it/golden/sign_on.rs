@@ -23,7 +23,6 @@ fn the_records_of_sign_on_stay_the_same() {
         PortalStep::Bind(None).of(&user),
         make_join_token(4, 60_000),
     ] {
-        assert_eq!(command.needs_level().map(|(level, _)| level), Some(level::SIGN_ON_LOGINS));
         world.run(command.clone()).unwrap();
 
         let entry = entry(command);

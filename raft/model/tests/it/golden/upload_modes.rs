@@ -21,7 +21,7 @@ fn commands() -> [Command; 3] {
 #[test]
 fn the_records_of_level_15_stay_the_same() {
     let mut world = World::new(1);
-    world.run(Command::RaiseFeatureLevel(level::UPLOAD_MODES)).unwrap();
+    world.run(Command::RaiseFeatureLevel(level::SEPARATE_SOURCES)).unwrap();
 
     let mut now = String::new();
     for command in commands() {
@@ -33,11 +33,4 @@ fn the_records_of_level_15_stay_the_same() {
     now += &format!("{}\n", hex(&codec::encode(&(resumed, UploadOrigin::AppendQueue))));
 
     hold_against_golden("level_15.txt", &now, "the stored bytes or the behaviour of level 15 have changed");
-}
-
-#[test]
-fn an_upload_mode_waits_for_the_level() {
-    for command in commands() {
-        assert_eq!(command.needs_level().map(|(level, _)| level), Some(level::UPLOAD_MODES), "{command:?}");
-    }
 }

@@ -69,9 +69,6 @@ fn entries_of_the_level_before_get_their_old_replies() {
     let ceilings = Ceilings { quota_size: 2048, ..Ceilings::default() };
     save(&mut world, "east", RoleSpec { ceilings, ..RoleSpec::default() }).unwrap();
     assert_refused(by_east(&mut world, add("bob", of("east", "bob", &[]))), "2048 bytes, and 2048 are left");
-
-    let command = RoleSpec::put(put(&world, "east", RoleSpec { ceilings, ..granting("files") }));
-    assert_eq!(command.needs_level().unwrap().0, level::DELEGATION);
 }
 
 #[test]

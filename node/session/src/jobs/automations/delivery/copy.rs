@@ -25,7 +25,7 @@ impl Delivery<'_> {
         target: &Target,
         reserved: &[Vec<u8>],
     ) -> Result<Publication, Stop> {
-        let hides = self.run.logs_deliveries() && !target.mount.root.has_objects();
+        let hides = !target.mount.root.has_objects();
         if !hides && !reserved.is_empty() {
             return Err(Stop::Passing("earlier files wait for their names".into()));
         }
@@ -41,13 +41,7 @@ impl Delivery<'_> {
             self.done.source_mtime = found.file.mtime;
         }
 
-        let free = target.free_name(Some((source, &found)), reserved).await?;
-        if let Some((name, there)) = self.unlogged_copy(source, &found, target).await? {
-            target.remember_number(self, &name);
-            return Ok(target.publication(leg, &name, there, None));
-        }
-
-        let name = free.ok_or_else(|| target.taken())?;
+        let name = target.free_name(Some((source, &found)), reserved).await?.ok_or_else(|| target.taken())?;
         let flags = OpenFlags { write: true, create: true, exclusive: true, ..OpenFlags::default() };
         target.mount.call_pre_hook(FileVerb::Upload, &name, &[], flags).await?;
         target.make_folders(self).await?;

@@ -110,13 +110,7 @@ impl Delivery<'_> {
 
     /// Takes the source to its side name, so that no client can take it away after it is logged.
     async fn prepare_rename(&mut self, source: Source, target: Target, reserved: &[Vec<u8>]) -> Result<(), Stop> {
-        let found = source.find().await;
-        if let Some(name) = self.unlogged_rename(&source, &target, &found).await? {
-            self.done.moved = Some(target.shown(&name));
-            return Ok(source.mount.report_rename_to(&source.path, &target.mount, &name).await?);
-        }
-
-        let found = found?;
+        let found = source.find().await?;
         let name = target.free_name(Some((&source, &found)), reserved).await?.ok_or_else(|| target.taken())?;
         target.make_folders(self).await?;
 

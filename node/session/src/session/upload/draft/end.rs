@@ -9,9 +9,6 @@ use super::{Phase, Upload};
 use crate::files::FileError;
 use crate::session::mount::Mount;
 
-/// The released name of this module, which filters in `log.level` may use.
-const LOG_TARGET: &str = "flotilla_session::session::file::upload::end";
-
 /// The reason why an upload ends without getting its final name.
 #[derive(Clone, Copy, PartialEq)]
 enum UnstageReason {
@@ -85,7 +82,7 @@ impl Upload {
             // The lease is over. The fence will keep the file if the log has a note of it.
             Err(FileError::SessionOver(_) | FileError::Storage(VfsError::Stopped(_))) => self.room.write_off(mount),
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, sender = "upload", %error, "staged file could not be removed");
+                tracing::error!(sender = "upload", %error, "staged file could not be removed");
                 self.room.write_off(mount);
                 let _ = mount.remove_part(self.staged.name()).await;
                 let _ = self.staged.discard().await;

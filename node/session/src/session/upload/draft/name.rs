@@ -188,7 +188,7 @@ impl Upload {
         self.naming.lock().is_renamed = true;
         self.end_guard(mount, NoteStep::Forget).await?;
         self.set_old_version(self.at_name(mount, work).await?.filter(|found| found.kind == FileKind::File));
-        if self.old_version().is_some() && mount.session.log_supports_replacements() {
+        if self.old_version().is_some() {
             return self.note_replacement(mount).await;
         }
         self.end_other_notes(mount).await

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use flotilla_model::Amount;
 use flotilla_model::command::NoteStep;
-use flotilla_model::level::NOTE_ORIGINS;
 use tokio::time::sleep;
 
 use super::Upload;
@@ -35,9 +34,6 @@ impl Upload {
     /// Spawns a task that records the upload in the Raft log as resumable, and then updates its length periodically.
     /// The first pause is twice the upload's `age`.
     pub fn spawn_checkpoints(self: &Arc<Self>, mount: &Mount, age: Duration) {
-        if !mount.session.log_supports_uploads() {
-            return;
-        }
         let (upload, mount) = (Arc::clone(self), mount.clone());
         tokio::spawn(async move {
             let (mut pause, mut noted) = (age, 0);
@@ -125,7 +121,7 @@ impl Upload {
 
     /// Returns whether a note can tell a later file from the upload's own. The portal's drafts block nothing.
     fn can_guard_free_name(&self, mount: &Mount) -> bool {
-        !mount.session.is_http() && mount.session.state().feature_level() >= NOTE_ORIGINS
+        !mount.session.is_http()
     }
 
     /// Returns the number of bytes to keep for resuming: those before the first gap, except the last byte written.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::command::NoteStep;
-use flotilla_model::level::{NOTE_ORIGINS, SELF_ENDING_NOTES};
 use flotilla_model::{NotedUpload, UploadOrigin};
 
 use super::{Phase, Upload, WrittenRanges};
@@ -37,11 +36,7 @@ impl Upload {
 
         let phase = self.phase.write().await;
         let is_noted = self.guards_name.load(Ordering::Acquire);
-        if is_noted
-            || !matches!(*phase, Phase::Staged)
-            || self.is_unlinked()
-            || !mount.session.log_supports_replacements()
-        {
+        if is_noted || !matches!(*phase, Phase::Staged) || self.is_unlinked() {
             return Ok(());
         }
 
@@ -73,12 +68,7 @@ impl Upload {
         let others = mount.resumes().own_notes(&mount.session.state(), |noted| noted.target == target);
         let is_beside_portal = !others.is_empty() && others.iter().all(|noted| !mount.resumes().sees(noted));
         let has_lifetime = self.guards_name.load(Ordering::Acquire) || is_beside_portal;
-        if mount.session.state().feature_level() >= NOTE_ORIGINS {
-            let origin = self.origin(mount);
-            return NoteStep::WithOrigin { target, keep_ms: has_lifetime.then_some(keep_ms), origin };
-        }
-
-        if has_lifetime { NoteStep::Replace { target, keep_ms } } else { NoteStep::Begin(target) }
+        NoteStep::WithOrigin { target, keep_ms: has_lifetime.then_some(keep_ms), origin: self.origin(mount) }
     }
 
     fn origin(&self, mount: &Mount) -> UploadOrigin {
@@ -87,7 +77,7 @@ impl Upload {
         // Without a birth time, a later file with the draft's inode number would end the note.
         let draft = credited_inode(self.staged.inode());
         let has_identity = draft.birth_ns > 0 && !mount.root.has_objects();
-        if has_identity && mount.session.state().feature_level() >= SELF_ENDING_NOTES {
+        if has_identity {
             return UploadOrigin::Replacing { old, draft };
         }
         UploadOrigin::Over(old)

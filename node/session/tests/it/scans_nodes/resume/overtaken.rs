@@ -65,7 +65,6 @@ async fn a_resume_that_fails_at_its_close_blocks_the_name() {
 async fn a_cut_upload_blocks_a_later_file_where_no_part_is_kept() {
     let config = CoreConfig { keep_after: Duration::ZERO, keep: Duration::ZERO, ..CoreConfig::default() };
     let town = Town::with(1, 2, config, |plain| plain).await;
-    town.fleet.admin(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();
 
     let first = town.session(0).await;
     let _file = begin(first.session(), "/f", b"one ").await;
