@@ -38,8 +38,8 @@ const DEFAULTS: [(&str, &str); 10] = [
 /// no unit.
 const UNITS: [(&str, &str); 4] = [
     ("quota_size", "bare numbers in quota_size are bytes"),
-    ("upload_bandwidth", "bare numbers in upload_bandwidth are KiB a second"),
-    ("download_bandwidth", "bare numbers in download_bandwidth are KiB a second"),
+    ("upload_bandwidth", "bare numbers in upload_bandwidth are KB (1,000 bytes) a second"),
+    ("download_bandwidth", "bare numbers in download_bandwidth are KB (1,000 bytes) a second"),
     ("expiration_date", "times without a zone are UTC"),
 ];
 

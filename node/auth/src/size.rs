@@ -5,8 +5,10 @@ pub use flotilla_model::size::display;
 use crate::number::{MIN_BARE_BYTES, ungrouped};
 use crate::text::check_length;
 
-/// The divisor of a rate with a unit. Limits count 1,000 bytes, but released commands must store the same numbers.
-const KILOBYTE: u64 = 1024;
+/// The unit of a user's bandwidth, as in SFTPGo.
+pub const KILOBYTE: u64 = 1_000;
+/// The unit of a move's bandwidth.
+pub const KIBIBYTE: u64 = 1_024;
 
 /// A value, with a warning that states its meaning if the text could have meant something else.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,30 +33,35 @@ pub fn parse(text: &str) -> Result<u64, String> {
     read(text).map(|reading| reading.value)
 }
 
-/// Reads a rate in kilobytes per second: `500` and `4 Mbit/s` are 500, `10MiB/s` is 10240, and `128KB` is 125.
-pub fn read_rate(text: &str) -> Result<Reading, String> {
+/// Reads a rate, and returns it in units of `unit_bytes` a second. A bare number is in that unit already.
+///
+/// With [`KILOBYTE`], `500` and `4 Mbit/s` are 500, and `10MiB/s` is 10486.
+pub fn read_rate(text: &str, unit_bytes: u64) -> Result<Reading, String> {
     check_length(text)?;
     let text = text.trim();
     let size = text.strip_suffix("/s").unwrap_or(text);
     let (number, unit) = split(size);
-    // Each rate is rounded up, because 0 means unlimited.
+
     if let Some(prefix) = unit.to_ascii_lowercase().strip_suffix("bit").or(unit.strip_suffix("bps")) {
         let factor = factor(&format!("{prefix}B")).ok_or_else(|| format!("{unit:?} is not a unit such as Mbit/s"))?;
-        return multiply(text, number, factor).map(|bits| Reading { value: bits.value.div_ceil(8_000), ..bits });
+        let bits = multiply(text, number, factor)?;
+        return Ok(Reading { value: rate_in(bits.value, 8 * unit_bytes), ..bits });
     }
     if unit.is_empty() && size == text && !number.contains('.') {
         return multiply(text, number, 1);
     }
-    let Reading { value: bytes, doubt } = read(size)?;
-    let value = bytes.div_ceil(KILOBYTE);
-    let meaning = match unit.as_bytes() {
-        [_, b'b'] => Some(format!("{text} counts bytes, so it means {value} KB/s: write Mbit/s for megabits")),
-        [_, b'B'] if value != bytes.div_ceil(1_000) => {
-            Some(format!("{text} is stored as {value} KB/s: write {} for exactly that rate", bytes.div_ceil(1_000)))
-        }
-        _ => None,
-    };
-    Ok(Reading { value, doubt: doubt.or(meaning) })
+
+    let mut bytes = read(size)?;
+    if let [_, b'b'] = unit.as_bytes() {
+        bytes.doubt.get_or_insert_with(|| format!("{text} counts bytes: write Mbit/s for megabits"));
+    }
+    Ok(Reading { value: rate_in(bytes.value, unit_bytes), ..bytes })
+}
+
+/// Rounds a rate to the nearest multiple of `unit`, and returns that count. Only 0 gives 0, which means unlimited.
+pub fn rate_in(rate: u64, unit: u64) -> u64 {
+    let nearest = rate.saturating_add(unit / 2) / unit;
+    nearest.max(rate.min(1))
 }
 
 /// Splits a text into its number and its unit.
@@ -68,7 +75,7 @@ fn multiply(text: &str, number: &str, factor: u64) -> Result<Reading, String> {
     let (plain, doubt) = match ungrouped(number, factor == 1) {
         Ok(plain) if !is_plain || plain == number => (plain, None),
         Err(error) if !is_plain => return Err(error.to_string()),
-        // Released commands took a single point as the decimal mark.
+        // A single point counts as the decimal mark, because scripts write one.
         _ => {
             (number.to_owned(), Some(format!("the point in {} is a decimal point, not one for thousands", text.trim())))
         }
@@ -98,10 +105,10 @@ fn factor(unit: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{display, parse, read, read_rate};
+    use super::{KIBIBYTE, KILOBYTE, display, parse, read, read_rate};
 
     fn parse_rate(text: &str) -> Result<u64, String> {
-        read_rate(text).map(|reading| reading.value)
+        read_rate(text, KILOBYTE).map(|reading| reading.value)
     }
 
     #[test]
@@ -115,8 +122,9 @@ mod tests {
             [(billions, false), (billions, false), (millions, false), (20, false), (millions, true), (20, true)]
         );
         assert!(read("1,500 MB").unwrap_err().contains("may have thousands or a fraction"));
-        let rates = ["10 Mbit/s", "10Mbps", "1,000", "10Mb/s", "10MB"].map(|text| doubted(read_rate(text).unwrap()));
-        assert_eq!(rates, [(1_250, false), (1_250, false), (1_000, false), (9_766, true), (9_766, true)]);
+        let rates =
+            ["10 Mbit/s", "10Mbps", "1,000", "10Mb/s", "10MB"].map(|text| doubted(read_rate(text, KILOBYTE).unwrap()));
+        assert_eq!(rates, [(1_250, false), (1_250, false), (1_000, false), (10_000, true), (10_000, false)]);
     }
 
     proptest::proptest! {
@@ -126,7 +134,7 @@ mod tests {
         ) {
             let bytes = count << (10 * power);
             assert_eq!(read(&display(bytes)), Ok(super::Reading { value: bytes, doubt: None }));
-            assert!(read(&junk).is_err() || read_rate(&junk).is_ok());
+            assert!(read(&junk).is_err() || read_rate(&junk, KILOBYTE).is_ok());
         }
     }
 
@@ -147,9 +155,10 @@ mod tests {
     fn a_rate_is_in_kilobytes_unless_it_has_a_unit() {
         assert_eq!(
             ["500", "500KiB", "10MiB/s", "1MB", "100B", "0"].map(parse_rate),
-            [500, 500, 10_240, 977, 1, 0].map(Ok)
+            [500, 512, 10_486, 1_000, 1, 0].map(Ok)
         );
         assert!(parse_rate("fast").is_err());
+        assert_eq!(read_rate("20MiB", KIBIBYTE).map(|reading| reading.value), Ok(20_480));
     }
 
     #[test]

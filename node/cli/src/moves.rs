@@ -27,7 +27,7 @@ pub enum MoveCommand {
         #[arg(long, value_name = "FILE", group = "home")]
         filesystem_file: Option<PathBuf>,
         /// Copy speed limit, in KiB/s or with a unit: 10MiB; 0 = unlimited.
-        #[arg(long, value_parser = crate::values::rate, default_value_t = 0)]
+        #[arg(long, value_parser = crate::values::move_rate, default_value_t = 0)]
         bandwidth: u64,
         /// Seconds to wait for the user's sessions to end. The switch to the new home then ends those that remain.
         /// Default: 600.
@@ -53,7 +53,7 @@ pub enum MoveCommand {
     Resume {
         username: String,
         /// New speed limit, in KiB/s or with a unit: 10MiB; 0 = unlimited. Also applies to a running move.
-        #[arg(long, value_parser = crate::values::rate)]
+        #[arg(long, value_parser = crate::values::move_rate)]
         bandwidth: Option<u64>,
         #[command(flatten)]
         wait: WaitArgs,

@@ -400,7 +400,7 @@ async fn people_give_and_read_dates_and_units() {
     let shown = node.run(&["user", "show", "fay"]).await.expect("shown");
     assert_eq!(value(&shown)["expiration_date"], 4_957_113_599_999u64);
     let table = shown.data.text(Format::Table);
-    for expected in ["2127-01-31 23:59:59 UTC", "1.5 GiB", "10240 KB/s", "enabled", "unlimited"] {
+    for expected in ["2127-01-31 23:59:59 UTC", "1.5 GiB", "10486 KB/s", "enabled", "unlimited"] {
         assert!(table.contains(expected), "{expected}: {table}");
     }
     let unreadable = ["flotilla", "user", "update", "fay", "--expiration-date", "31.01.2127"];

@@ -7,7 +7,11 @@ pub(crate) fn size(text: &str) -> Result<u64, String> {
 }
 
 pub(crate) fn rate(text: &str) -> Result<u64, String> {
-    size::read_rate(text).map(with_warning)
+    size::read_rate(text, size::KILOBYTE).map(with_warning)
+}
+
+pub(crate) fn move_rate(text: &str) -> Result<u64, String> {
+    size::read_rate(text, size::KIBIBYTE).map(with_warning)
 }
 
 fn with_warning(Reading { value, doubt }: Reading) -> u64 {

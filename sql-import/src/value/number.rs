@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use flotilla_auth::number::{MIN_BARE_BYTES, ungrouped};
+use flotilla_auth::size::{KILOBYTE, rate_in};
 
 pub(crate) const UNIT_HINT: &str = "may be bytes or megabytes: say --unit quota_size=MiB, or =B";
 
@@ -21,6 +22,10 @@ pub(crate) fn count(text: &str) -> Result<u64> {
 
 /// Parses a size into bytes. A unit in the cell overrides the column's.
 pub(crate) fn size(text: &str, unit: Option<&str>) -> Result<u64> {
+    bytes(text, unit, bytes_of_unit)
+}
+
+fn bytes(text: &str, unit: Option<&str>, bytes_of_unit: fn(&str) -> Option<u64>) -> Result<u64> {
     let digits = text.trim_end_matches(char::is_alphabetic);
     let has_own = digits.contains(char::is_numeric) && digits.len() < text.len();
     let (digits, unit) = if has_own { (digits.trim_end(), Some(&text[digits.len()..])) } else { (text, unit) };
@@ -41,9 +46,16 @@ pub(crate) fn is_doubtful_size(text: &str) -> bool {
     bare(text).is_some_and(|number| number < MIN_BARE_BYTES.into())
 }
 
-/// Parses a rate into KiB per second, which is also the default unit.
+/// Parses a rate into units of 1,000 bytes a second. A bare number is in that unit already, as in SFTPGo.
 pub(crate) fn rate(text: &str, unit: Option<&str>) -> Result<u64> {
-    Ok(size(text.trim_end_matches("/s"), unit.or(Some("KiB")))?.div_ceil(1024))
+    let text = text.trim_end_matches("/s");
+    if unit.is_none() && !text.ends_with(char::is_alphabetic) {
+        return whole(limit(text, false)?);
+    }
+
+    // The units are those of the command line. With a quota's units, `500 KB` would be stored as 512 KB/s.
+    let rate = bytes(text, unit, |unit| flotilla_auth::size::parse(&format!("1{unit}")).ok())?;
+    Ok(rate_in(rate, KILOBYTE))
 }
 
 /// Converts a limit to an integer. Rounds up, so that a small limit does not become 0, which means unlimited.

@@ -58,7 +58,9 @@ fn numbers_in_any_spelling_are_one_limit_or_name_their_doubt() {
     );
     same("quota_size", "", "|0|-1|-1.00|\\N|Unlimited", Value::Null);
     same("quota_files", "", "1,200|1.200|1200.00", 1200);
-    same("upload_bandwidth", "", "1024|1 MiB/s", 1024);
+    same("upload_bandwidth", "", "1049|1 MiB/s", 1049);
+    same("upload_bandwidth", "", "500|500 KB|500kb/s|0.5 MB", 500);
+    same("upload_bandwidth", "fields.upload_bandwidth.unit = 'KB'", "500", 500);
     same("upload_bandwidth", "fields.upload_bandwidth.unit = 'B'", "1", 1);
     refused("quota_size", "", "500", "--unit quota_size=MiB");
     refused("quota_size", "", "1,500 GB|1.000", "thousands or a fraction");

@@ -48,6 +48,8 @@ impl Preset {
             }
             Preset::PureFtpd => {
                 r#"harmless = ["ULRatio", "DLRatio"]
+                fields.upload_bandwidth.unit = "KiB"
+                fields.download_bandwidth.unit = "KiB"
                 fields.quota_size.unit = "MiB""#
             }
             Preset::Laravel => r#"fields = { username = "email", email = "email", description = "name" }"#,

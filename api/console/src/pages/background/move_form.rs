@@ -47,7 +47,7 @@ fn input(form: &Fields) -> Result<MoveInput, ApiError> {
         username: form.get("username").to_owned(),
         home_dir: form.get("home_dir").trim().to_owned(),
         filesystem: filesystem.unwrap_or_default(),
-        bandwidth: form.parse("bandwidth", crate::pages::user_form::amounts::rate)?.unwrap_or(0),
+        bandwidth: form.parse("bandwidth", crate::pages::user_form::amounts::move_rate)?.unwrap_or(0),
         grace_seconds: form.number("grace_seconds")?,
         keep_files: form.has("keep_files"),
     })

@@ -23,7 +23,11 @@ pub fn size(text: &str) -> Result<u64, String> {
 }
 
 pub fn rate(text: &str) -> Result<u64, String> {
-    size::read_rate(text).and_then(without_doubt)
+    size::read_rate(text, size::KILOBYTE).and_then(without_doubt)
+}
+
+pub fn move_rate(text: &str) -> Result<u64, String> {
+    size::read_rate(text, size::KIBIBYTE).and_then(without_doubt)
 }
 
 fn without_doubt(Reading { value, doubt }: Reading) -> Result<u64, String> {
