@@ -46,7 +46,7 @@ fn is_base64(text: &str) -> bool {
         && text.trim_end_matches('=').bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/".contains(&byte))
 }
 
-/// Returns the content as one line, if it is text. Raw bytes may look like UTF-16, but not like ASCII in it.
+/// Returns the content as one line, if it is text. Raw bytes may begin like UTF-16, but do not go on like ASCII in it.
 fn printable(content: &[u8]) -> Option<String> {
     let decoded = text::decode(content).ok()?;
     if !decoded.is_ascii() && str::from_utf8(content).is_err() {

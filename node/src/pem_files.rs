@@ -19,7 +19,7 @@ pub fn read_pair(section: &str, certificate_file: &Path, key_file: &Path) -> Res
 pub fn read(key: &str, file: &Path) -> Result<String> {
     let failed = |why| format!("{key} = {}: {why}", file.display());
     let bytes = std::fs::read(file).with_context(|| failed("cannot be read"))?;
-    let pem = text::decode_commented(&bytes).with_context(|| failed("not PEM"))?;
+    let pem = text::decode(&bytes).with_context(|| failed("not PEM"))?;
     let pem = pem.replace('\u{feff}', "").replace("----------BEGIN", "-----\n-----BEGIN");
     Ok(Vec::from_iter(text::lines(&pem).map(str::trim)).join("\n"))
 }

@@ -20,7 +20,7 @@ pub struct Mapping {
     /// The table or view to read, optionally as `schema.table`.
     pub table: Option<String>,
     pub query: Option<String>,
-    /// The encoding of a file that is neither UTF-8 nor UTF-16.
+    /// The encoding of a file that is not UTF-8 and has no byte order mark.
     pub encoding: Option<String>,
     pub date_order: Option<DateOrder>,
     /// The file or folder with a user's additional public keys. `%username%` stands for the name.

@@ -5,18 +5,11 @@ use serde_json::json;
 
 use crate::fixture::Server;
 
-/// Returns five encodings of `text`: UTF-8 with a byte-order mark, and UTF-16 LE and BE, each with and without the
-/// mark.
+/// Returns `text` with a byte-order mark, in UTF-8 and in both forms of UTF-16.
 fn saved(text: &str) -> Vec<Vec<u8>> {
     let marked = format!("\u{feff}{text}");
     let in_utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
-    vec![
-        marked.clone().into_bytes(),
-        in_utf16(&marked, u16::to_le_bytes),
-        in_utf16(&marked, u16::to_be_bytes),
-        in_utf16(text, u16::to_le_bytes),
-        in_utf16(text, u16::to_be_bytes),
-    ]
+    vec![marked.clone().into_bytes(), in_utf16(&marked, u16::to_le_bytes), in_utf16(&marked, u16::to_be_bytes)]
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ pub fn read(key: &str, file: &Path) -> Result<String> {
     decode(key, file, &bytes(key, file)?)
 }
 
-/// Like [`read`], but valid UTF-8 is never taken for UTF-16. Stored files may be encrypted with exactly these bytes.
+/// Like [`read`], but a NUL is kept. Stored files may be encrypted with exactly these bytes.
 pub fn read_passphrase(key: &str, file: &Path) -> Result<String> {
     match String::from_utf8(bytes(key, file)?) {
         Ok(text) => Ok(text.trim_start_matches('\u{feff}').to_owned()),
@@ -68,11 +68,12 @@ mod tests {
         let both = |bytes: &[u8]| {
             let mut file = tempfile::NamedTempFile::new().unwrap();
             file.write_all(bytes).unwrap();
-            [read, read_passphrase].map(|read| read("key", file.path()).unwrap())
+            [read, read_passphrase]
+                .map(|read| read("key", file.path()).unwrap_or_else(|error| error.root_cause().to_string()))
         };
         for bytes in ["pw ä".into(), "\u{feff}pw ä".into(), [&[0xff, 0xfe][..], &wide].concat()] {
             assert_eq!(both(&bytes), ["pw ä"; 2]);
         }
-        assert_eq!(both(b"p\0w\0"), ["pw", "p\0w\0"]);
+        assert_eq!(both(b"p\0w\0"), ["line 1 is not UTF-8: save it as UTF-8", "p\0w\0"]);
     }
 }

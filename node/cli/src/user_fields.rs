@@ -119,5 +119,5 @@ pub(super) fn read_text(file: &Path) -> Result<String, CliError> {
     if read.map_err(|error| bad(error.to_string()))? as u64 > MAX_INPUT_FILE_BYTES {
         return Err(bad("longer than 1 MiB: too large for a file of keys or settings".to_owned()));
     }
-    Ok(text::decode_commented(&bytes).map_err(|error| bad(error.to_string()))?.to_string())
+    Ok(text::decode(&bytes).map_err(|error| bad(error.to_string()))?.to_string())
 }

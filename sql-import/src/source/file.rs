@@ -24,7 +24,7 @@ pub(super) fn open(path: &Path, mapping: &Mapping) -> Result<impl BufRead + use<
         Some(label) => {
             Encoding::for_label(label.as_bytes()).with_context(|| format!("{label:?} is not a known encoding"))?
         }
-        None => text::encoding_of(head)?.0,
+        None => UTF_8,
     };
     let mut decoding = DecodeReaderBytesBuilder::new();
     decoding
@@ -32,7 +32,12 @@ pub(super) fn open(path: &Path, mapping: &Mapping) -> Result<impl BufRead + use<
         .bom_override(true)
         .utf8_passthru(true)
         .strip_bom(true);
-    Ok(BufReader::new(decoding.build(file)))
+    let mut decoded = BufReader::new(decoding.build(file));
+
+    // UTF-16 without a mark would pass as UTF-8, and fail later for a missing column.
+    let has_nul = decoded.fill_buf()?.iter().take(2).any(|byte| *byte == 0);
+    ensure!(!has_nul, "{}, or say its encoding: --encoding utf-16le or utf-16be", text::NotText(1));
+    Ok(decoded)
 }
 
 /// Returns the lines with their numbers. They may end with LF, CR LF or CR.
@@ -62,6 +67,6 @@ pub(super) fn entries(path: &Path, mapping: &Mapping) -> Result<impl Iterator<It
 
 pub(super) fn utf8(number: u64, line: Vec<u8>) -> Result<String> {
     String::from_utf8(line).map_err(|_| {
-        anyhow::anyhow!("{}, or say its encoding: --encoding windows-1252", text::TextError::Unmarked(number as usize))
+        anyhow::anyhow!("{}, or say its encoding: --encoding windows-1252", text::NotText(number as usize))
     })
 }

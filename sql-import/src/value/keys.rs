@@ -21,11 +21,11 @@ pub(crate) fn split_cell(text: &str) -> Result<Vec<String>> {
 /// Returns the content of the public key file at `path`, or of each file in it if `path` is a folder. Returns an empty
 /// list if `path` does not exist.
 pub(crate) fn read_path(path: &Path) -> Result<Vec<String>> {
-    let read = || {
-        let files = if path.try_exists()? && path.is_dir() { sorted_entries(path)? } else { vec![path.to_owned()] };
-        files.iter().filter(|file| file.is_file()).map(|file| text::read_small(file)).collect::<std::io::Result<_>>()
-    };
-    read().with_context(|| path.display().to_string())
+    let list = || if path.try_exists()? && path.is_dir() { sorted_entries(path) } else { Ok(vec![path.to_owned()]) };
+    let files = list().with_context(|| path.display().to_string())?;
+
+    let read = |file: &PathBuf| text::read_small(file).with_context(|| file.display().to_string());
+    files.iter().filter(|file| file.is_file()).map(read).collect()
 }
 
 /// Checks that the `--keys` path, up to the component with `%username%`, is a file or a non-empty folder.

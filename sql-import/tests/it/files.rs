@@ -1,5 +1,6 @@
 //! Tests of each file format, in several encodings and with all line endings.
 
+use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::source::Format;
 use serde_json::{Value, json};
 
@@ -18,13 +19,27 @@ fn gives(text: &str, format: impl Fn() -> Format, expected: Value) {
             (text.clone().into(), ""),
             (marked.clone().into(), ""),
             (marked.encode_utf16().flat_map(u16::to_le_bytes).collect(), ""),
-            (text.encode_utf16().flat_map(u16::to_be_bytes).collect(), ""),
+            (marked.encode_utf16().flat_map(u16::to_be_bytes).collect(), ""),
             (text.chars().map(|c| c as u8).collect(), "encoding = 'windows-1252'"),
         ];
         for (bytes, mapping) in saved {
             assert_eq!(rows(bytes, format(), mapping).map(Value::from).as_ref(), Ok(&expected), "{text:?}");
         }
     }
+}
+
+#[test]
+fn bytes_that_are_not_utf_8_are_refused_with_the_file_the_line_and_the_remedy() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("map.toml");
+    std::fs::write(&path, b"[fields]\ndescription = { value = \"\xc1\xf3\xf5\" }\n").unwrap();
+
+    let refusal = format!("{:#}", Mapping::read(&path).expect_err("Windows-1251"));
+    assert_eq!(refusal, format!("{}: line 2 is not UTF-8: save it as UTF-8", path.display()));
+
+    let unmarked: Vec<u8> = "username\nann\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert!(rows(unmarked.clone(), Format::Csv, "").unwrap_err().contains("--encoding utf-16le"));
+    assert_eq!(rows(unmarked, Format::Csv, "encoding = 'utf-16le'").unwrap(), [json!({"username": "ann"})]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests of text encodings and key file formats.
 
 use flotilla_auth::key::file::{KeyFileError, read};
-use flotilla_auth::text::{TextError, decode, decode_commented};
+use flotilla_auth::text::{NotText, decode};
 
 const TEXT: &str = "größe = \"1 €\"\nzwei\n";
 
@@ -10,13 +10,11 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 #[test]
-fn utf_8_and_utf_16_are_read_with_and_without_a_mark() {
+fn utf_8_and_marked_utf_16_are_read() {
     let marked = format!("\u{feff}{TEXT}");
     let saved = [
         TEXT.as_bytes().to_vec(),
         marked.as_bytes().to_vec(),
-        utf16(TEXT, u16::to_le_bytes),
-        utf16(TEXT, u16::to_be_bytes),
         utf16(&marked, u16::to_le_bytes),
         utf16(&marked, u16::to_be_bytes),
     ];
@@ -27,13 +25,13 @@ fn utf_8_and_utf_16_are_read_with_and_without_a_mark() {
 }
 
 #[test]
-fn what_is_neither_is_named() {
-    assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(TextError::Utf32));
-    assert_eq!(decode(b"a\nJ\xfcrgen"), Err(TextError::Unmarked(2)));
-    assert_eq!(decode(b"\xff\xfea\0b"), Err(TextError::Damaged("UTF-16LE")));
-    assert_eq!(decode(b"\xff\xfe\x00\xd8a\0"), Err(TextError::Damaged("UTF-16LE")), "half a pair");
-    assert_eq!(decode_commented(b"J\xfcrgen").as_deref(), Ok("Jürgen"));
-    assert_eq!(decode_commented(b"\xff\xfea\0b"), Err(TextError::Damaged("UTF-16LE")));
+fn other_bytes_are_refused_with_their_line() {
+    assert_eq!(decode(b"a\nJ\xfcrgen"), Err(NotText(2)));
+    assert_eq!(decode(b"a\r\nb\r\n\xc1\xf3\xf5"), Err(NotText(3)), "Windows-1251");
+    assert_eq!(decode(&utf16("secret", u16::to_le_bytes)), Err(NotText(1)), "UTF-16 without a mark");
+    assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(NotText(1)), "UTF-32");
+    assert_eq!(decode(b"\xff\xfe\n\0\x00\xd8a\0"), Err(NotText(2)), "half a pair");
+    assert_eq!(decode("\u{fffd}".as_bytes()).as_deref(), Ok("\u{fffd}"));
 }
 
 const ONE: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK2OYVpIxoLECvCAHJNwTJ2qluH/68RivyRZIcCfbdIa demo@example";

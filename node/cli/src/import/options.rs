@@ -62,7 +62,7 @@ impl DatabaseArgs {
 pub struct FileSourceArgs {
     /// The file or folder to import from.
     pub path: PathBuf,
-    /// Character encoding, such as windows-1252. Needed only if the file is neither UTF-8 nor UTF-16.
+    /// Character encoding, such as windows-1252. Not needed for UTF-8, or with a byte order mark.
     #[arg(long)]
     pub encoding: Option<String>,
     #[command(flatten)]
