@@ -1,14 +1,14 @@
 //! Versions 1 and 2 of the PROXY protocol (HAProxy's `doc/proxy-protocol.txt`), which carries a proxied client's
 //! address.
 
-mod v1;
-mod v2;
-
 use std::net::SocketAddr;
 
+use proxy_header::{ParseConfig, Protocol};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
+const V1_SIGNATURE: &[u8] = b"PROXY ";
+const V2_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The maximum size of a v2 header with its TLVs. Balancers send a few hundred bytes.
 const MAX_HEADER: usize = 4096;
 /// The size of one read. The client's identification string may follow the header in the same segment.
@@ -29,8 +29,8 @@ pub enum ProxyHeader {
 pub enum ProxyError {
     #[error("not a PROXY header")]
     NotAHeader,
-    #[error("PROXY header is damaged: {0}")]
-    Damaged(&'static str),
+    #[error("PROXY header is damaged")]
+    Damaged,
     #[error("PROXY header is longer than {MAX_HEADER} bytes")]
     TooLong,
     /// The peer closed without sending anything, as a balancer's port check does.
@@ -44,22 +44,34 @@ pub enum ProxyError {
 
 /// Returns whether `bytes` begin with a PROXY signature.
 pub fn is_header(bytes: &[u8]) -> bool {
-    bytes.starts_with(v1::SIGNATURE) || bytes.starts_with(v2::SIGNATURE)
+    bytes.starts_with(V1_SIGNATURE) || bytes.starts_with(V2_SIGNATURE)
 }
 
 /// Parses a header, and returns it with its length. Returns `None` if more bytes are needed.
 pub fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
-    let shared = |signature: &[u8]| {
-        let length = bytes.len().min(signature.len());
-        bytes[..length] == signature[..length]
-    };
-    if shared(v2::SIGNATURE) {
-        v2::parse(bytes)
-    } else if shared(v1::SIGNATURE) {
-        v1::parse(bytes)
-    } else {
-        Err(ProxyError::NotAHeader)
+    // The library looks only at the first byte, so it would take an HTTP request such as POST for a damaged header.
+    if !is_header(bytes) && !V1_SIGNATURE.starts_with(bytes) && !V2_SIGNATURE.starts_with(bytes) {
+        return Err(ProxyError::NotAHeader);
     }
+
+    // The library would wait for the missing fields of a line that has ended.
+    let has_ended = bytes.starts_with(V1_SIGNATURE) && bytes.contains(&b'\n');
+    let config = ParseConfig { include_tlvs: false, ..ParseConfig::default() };
+    let (header, length) = match proxy_header::ProxyHeader::parse(&bytes[..bytes.len().min(MAX_HEADER)], config) {
+        Ok(parsed) => parsed,
+        Err(_) if has_ended => return Err(ProxyError::Damaged),
+        Err(proxy_header::Error::BufferTooShort) if bytes.len() < MAX_HEADER => return Ok(None),
+        Err(proxy_header::Error::BufferTooShort) => return Err(ProxyError::TooLong),
+        Err(_) => return Err(ProxyError::Damaged),
+    };
+
+    let header = match header.proxied_address() {
+        Some(client) if client.protocol == Protocol::Stream => {
+            ProxyHeader::Proxied { source: client.source, destination: client.destination }
+        }
+        _ => ProxyHeader::Local,
+    };
+    Ok(Some((header, length)))
 }
 
 /// Reads the header from a new connection, and returns it with the bytes read after it. The caller sets the timeout.
@@ -85,9 +97,6 @@ async fn read_into(tcp: &mut TcpStream, bytes: &mut Vec<u8>) -> Result<(ProxyHea
     loop {
         if let Some(parsed) = parse(bytes)? {
             return Ok(parsed);
-        }
-        if bytes.len() >= MAX_HEADER {
-            return Err(ProxyError::TooLong);
         }
         let mut part = tcp.take(CHUNK as u64);
         match part.read_buf(bytes).await {
