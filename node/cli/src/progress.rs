@@ -4,6 +4,7 @@
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
+use bytesize::ByteSize;
 use flotilla_api::human::value::sanitize;
 use flotilla_proto::admin::v1;
 
@@ -80,7 +81,7 @@ impl Drop for ProgressBar {
 /// Formats the progress line, without a newline.
 fn line(label: &str, progress: &v1::Progress) -> String {
     let v1::Progress { stage, done, total, unit, waits_for, .. } = progress;
-    let amount = |number: u64| if unit == "bytes" { bytes(number) } else { number.to_string() };
+    let amount = |number: u64| if unit == "bytes" { ByteSize(number).to_string() } else { number.to_string() };
     let words = if unit == "bytes" { String::new() } else { format!(" {unit}") };
     let bar = match total {
         0 => format!("{}{words}", amount(*done)),
@@ -93,15 +94,6 @@ fn line(label: &str, progress: &v1::Progress) -> String {
     };
     let waits = if waits_for.is_empty() { String::new() } else { format!(" (waits for {})", sanitize(waits_for)) };
     format!("{label}: {stage}{waits} {bar}")
-}
-
-fn bytes(number: u64) -> String {
-    const UNITS: [&str; 4] = ["B", "KiB", "MiB", "GiB"];
-    let (mut shown, mut unit) = (number as f64, 0);
-    while shown >= 1024.0 && unit + 1 < UNITS.len() {
-        (shown, unit) = (shown / 1024.0, unit + 1);
-    }
-    if unit == 0 { format!("{number} B") } else { format!("{shown:.1} {}", UNITS[unit]) }
 }
 
 /// Displays a progress stream until the operation ends or `wait` elapses.
