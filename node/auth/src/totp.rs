@@ -1,6 +1,5 @@
 //! Time-based one-time codes (RFC 6238) as authenticator apps make them: SHA-1, six digits, 30 seconds.
 
-use aws_lc_rs::hmac;
 use data_encoding::BASE32_NOPAD;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use subtle::ConstantTimeEq;
@@ -66,13 +65,11 @@ pub fn matching_step(secret: &Secret, code: &[u8], unix_seconds: u64) -> Option<
     (now.saturating_sub(1)..=now + 1).filter(|step| code_of(secret, *step).as_bytes().ct_eq(&code).into()).max()
 }
 
-/// Computes the code of a step (RFC 4226, section 5.3).
+/// Computes the code of a step.
 pub fn code_of(secret: &Secret, step: u64) -> String {
-    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.expose()), &step.to_be_bytes());
-    let tag = tag.as_ref();
-    let at = usize::from(tag[19] & 0x0f);
-    let number = u32::from_be_bytes([tag[at] & 0x7f, tag[at + 1], tag[at + 2], tag[at + 3]]);
-    format!("{:0DIGITS$}", number % 1_000_000)
+    // A compliant generator would refuse the secrets of 80 bits that many servers have given out.
+    let generator = totp_rs::Builder::new().with_secret(secret.expose().to_vec()).build_noncompliant();
+    generator.generate(step * STEP_SECONDS).to_string()
 }
 
 #[cfg(test)]
