@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use flotilla_api::human::settings::label;
-use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+use unicode_width::UnicodeWidthStr;
 
 use super::pad;
 
@@ -113,21 +113,9 @@ fn fit(columns: &mut Vec<Column<'_>>, width: usize) -> Vec<String> {
 
 /// Breaks a text at spaces, and inside the words that are longer than a line.
 fn wrap(text: &str, width: usize) -> Vec<String> {
-    let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0);
-    for word in text.split_inclusive(' ') {
-        let begins_line = used > 0 && used + word.trim_end().width() > width;
-        for (at, letter) in word.char_indices() {
-            let room = letter.width().unwrap_or(0);
-            if at == 0 && begins_line || letter != ' ' && used + room > width {
-                lines.push(std::mem::take(&mut line).trim_end().to_owned());
-                used = 0;
-            }
-            line.push(letter);
-            used += room;
-        }
-    }
-    lines.push(line);
-    lines
+    // A break at a hyphen would split a name or an option that fits on the next line.
+    let options = textwrap::Options::new(width).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::wrap(text, options).into_iter().map(String::from).collect()
 }
 
 #[cfg(test)]
