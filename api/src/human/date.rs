@@ -3,8 +3,10 @@
 use std::ops::Range;
 
 use flotilla_auth::text::check_length;
-// Its parser defines the dates that the API accepts. Other modules call this one, or use chrono.
-use prost_types::Timestamp;
+use flotilla_auth::utc;
+pub use flotilla_auth::utc::display;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
 /// The smallest number accepted as milliseconds. A smaller one is probably seconds, or a date without hyphens.
 const MIN_TIMESTAMP_MS: u64 = 100_000_000_000;
@@ -29,10 +31,18 @@ pub fn parse(text: &str) -> Result<u64, String> {
              2027-01-31T18:00:00+01:00, or never"
         )
     };
-    let (date, time) = (text.get(..10).ok_or_else(unreadable)?, text.get(10..).ok_or_else(unreadable)?);
-    let at: Timestamp = format!("{date}{}", with_seconds(time)).parse().map_err(|_| unreadable())?;
-    let ms = u64::try_from(at.seconds).map_err(|_| unreadable())? * 1_000;
-    Ok(if time.is_empty() { ms + DAY_MS - 1 } else { ms })
+
+    // The library also reads 20270131, which may be a count, and the name of a zone, which would be dropped here.
+    if text.get(4..5) != Some("-") || text.contains('[') {
+        return Err(unreadable());
+    }
+
+    let compact = text.replace(" +", "+").replace(" -", "-");
+    let pieces = Pieces::parse(&compact).map_err(|_| unreadable())?;
+    let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    let ms = utc::to_ms(time, pieces.to_numeric_offset().unwrap_or(Offset::UTC));
+    let ms = u64::try_from(ms).map_err(|_| unreadable())?;
+    Ok(if pieces.time().is_none() { ms + DAY_MS - 1 } else { ms - ms % 1_000 })
 }
 
 /// Like [`parse`], but a bare date means the start of that day.
@@ -103,22 +113,9 @@ pub fn parse_span(text: &str, unit: u64) -> Result<u32, String> {
     })
 }
 
-/// Inserts missing seconds: ` 18:00+01:00` becomes ` 18:00:00+01:00`.
-fn with_seconds(time: &str) -> String {
-    match (time.get(..6), time.get(6..)) {
-        (Some(minutes), Some(rest)) if !rest.starts_with(':') => format!("{minutes}:00{rest}"),
-        _ => time.to_owned(),
-    }
-}
-
-/// Formats a timestamp in UTC, to the second.
-pub fn display(ms: u64) -> String {
-    rfc3339(ms).replacen('T', " ", 1).replacen('Z', " UTC", 1)
-}
-
 /// Formats a timestamp as RFC 3339, to the second.
 pub fn rfc3339(ms: u64) -> String {
-    Timestamp { seconds: (ms / 1_000).cast_signed(), nanos: 0 }.to_string()
+    utc::rfc3339(utc::of_ms(ms))
 }
 
 #[cfg(test)]
@@ -155,6 +152,7 @@ mod tests {
             "2027-01-30t12:00:00z",
             " 2027-01-30T13:00+01:00 ",
             "2027-01-30T13:00:00.250+01:00",
+            "2027-01-30 07:00:00 -0500",
             "1801310400000",
         ];
         for text in same {
@@ -162,6 +160,7 @@ mod tests {
         }
         assert_eq!(display(noon), "2027-01-30 12:00:00 UTC");
         assert_eq!(display(parse("2027-01-30").expect("a day")), "2027-01-30 23:59:59 UTC");
+        assert_eq!(display(parse("9999-12-31").expect("the last day")), "9999-12-31 23:59:59 UTC");
         assert_eq!((parse("never"), parse("0")), (Ok(0), Ok(0)));
     }
 
@@ -174,6 +173,7 @@ mod tests {
             "1801310400",
             "2027-02-30",
             "2027-1-5",
+            "2027-01-30T13:00[Europe/Berlin]",
             "tomorrow",
             "",
             "ä".repeat(9).as_str(),

@@ -16,6 +16,7 @@ pub mod size;
 pub mod stored;
 pub mod text;
 pub mod totp;
+pub mod utc;
 pub mod verifier;
 
 pub use flotilla_model::{Cidr, InvalidCidr};

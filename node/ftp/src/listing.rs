@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use chrono::DateTime;
+use flotilla_auth::utc;
 use flotilla_session::{FileKind, FileStat};
 
 use crate::command::argument::TIME_FORMAT;
@@ -10,8 +10,6 @@ use crate::command::argument::TIME_FORMAT;
 const FACTS: [&str; 4] = ["type", "size", "modify", "UNIX.mode"];
 /// How far ahead a file's time may be, and still show in LIST with its time of day. Stores have their own clocks.
 const CLOCK_SLACK_SECONDS: i64 = 60;
-/// The last second of the year 9999, which is the latest time that the format can hold.
-const LATEST_TIME: i64 = 253_402_300_799;
 /// The first second of the year 1000.
 const EARLIEST_TIME: i64 = -30_610_224_000;
 
@@ -83,8 +81,7 @@ pub(crate) fn modified(stat: &FileStat) -> Option<i64> {
 
 /// Formats Unix seconds as in RFC 3659.
 pub(crate) fn time(seconds: i64) -> String {
-    let time = DateTime::from_timestamp(seconds.clamp(EARLIEST_TIME, LATEST_TIME), 0);
-    time.unwrap_or_default().format(TIME_FORMAT).to_string()
+    utc::of_seconds(seconds.max(EARLIEST_TIME)).strftime(TIME_FORMAT).to_string()
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use std::fmt::Display;
 
-use chrono::DateTime;
 use flotilla_auth::size;
 use flotilla_model::is_hidden;
 use maud::{Markup, html};
@@ -112,8 +111,7 @@ pub fn day_heading(ms: u64, previous_ms: Option<u64>) -> Markup {
 }
 
 fn time_element(ms: u64, format: &str) -> Markup {
-    let time = i64::try_from(ms).ok().and_then(DateTime::from_timestamp_millis);
-    let utc = time.unwrap_or(DateTime::<chrono::Utc>::MAX_UTC).format("%F %T UTC").to_string();
+    let utc = flotilla_auth::utc::display(ms);
     let (day, clock) = utc.trim_end_matches(" UTC").split_once(' ').unwrap_or_default();
     let minute = clock.get(..5).unwrap_or_default();
     html! {

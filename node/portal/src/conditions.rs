@@ -1,7 +1,6 @@
 //! Checks the conditions of a request (RFC 9110, section 13). One that cannot be checked is refused, never dropped.
 
-use std::time::UNIX_EPOCH;
-
+use flotilla_auth::utc::parse_http_date;
 use flotilla_session::FileStat;
 use http::{HeaderMap, StatusCode};
 
@@ -31,7 +30,7 @@ pub(crate) fn check_read(headers: &HeaderMap, file: Option<&FileStat>) -> Outcom
         }
     } else if let Some(date) = list(headers, "if-unmodified-since") {
         let unreadable = || Failure::invalid("If-Unmodified-Since needs a date like Sun, 06 Nov 1994 08:49:37 GMT");
-        let time = seconds(&date).ok_or_else(unreadable)?;
+        let time = parse_http_date(&date).ok_or_else(unreadable)?;
         let file = file.ok_or_else(|| not_served("only a file can have If-Unmodified-Since"))?;
         if !is_unchanged_since(file, time) {
             return Err(changed());
@@ -41,7 +40,7 @@ pub(crate) fn check_read(headers: &HeaderMap, file: Option<&FileStat>) -> Outcom
     let is_known = match list(headers, "if-none-match") {
         Some(known) => known.split(',').any(|one| is_tag(one.trim().trim_start_matches("W/"))),
         None => {
-            let time = list(headers, "if-modified-since").and_then(|date| seconds(&date));
+            let time = list(headers, "if-modified-since").and_then(|date| parse_http_date(&date));
             file.zip(time).is_some_and(|(file, time)| is_unchanged_since(file, time))
         }
     };
@@ -83,11 +82,6 @@ pub(crate) fn is_exclusive(headers: &HeaderMap) -> Outcome<bool> {
 /// of any kind.
 fn is_unchanged_since(file: &FileStat, time: i64) -> bool {
     time == file.mtime.0 || time >= file.mtime.0.max(file.ctime.0)
-}
-
-fn seconds(date: &str) -> Option<i64> {
-    let time = httpdate::parse_http_date(date).ok()?;
-    time.duration_since(UNIX_EPOCH).ok()?.as_secs().try_into().ok()
 }
 
 fn not_served(why: &str) -> Failure {

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use axum::response::IntoResponse;
-use chrono::{DateTime, SecondsFormat};
+use flotilla_auth::utc;
 use flotilla_session::{DirEntry, FileKind, Session, StatView, VPath};
 use http::header;
 use serde_json::json;
@@ -51,5 +51,5 @@ fn describe(DirEntry { name, stat }: &DirEntry) -> String {
 }
 
 pub(crate) fn rfc3339(seconds: i64) -> String {
-    DateTime::from_timestamp(seconds, 0).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
+    utc::rfc3339(utc::of_seconds(seconds))
 }

@@ -77,7 +77,10 @@ fn asked_pause(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
     let pause = match text.parse() {
         Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok()?,
+        Err(_) => {
+            let until = u64::try_from(flotilla_auth::utc::parse_http_date(text)?).ok()?;
+            Duration::from_secs(until).checked_sub(SystemTime::UNIX_EPOCH.elapsed().ok()?)?
+        }
     };
     Some(pause.min(MAX_ASKED_PAUSE))
 }

@@ -285,11 +285,12 @@ pub fn unconfirmed() -> VfsError {
 }
 
 /// Parses a UTC timestamp from a listing. Returns the Unix epoch if it is malformed.
-pub fn listed_time(text: &str) -> chrono::DateTime<chrono::Utc> {
-    chrono::NaiveDateTime::parse_and_remainder(text, "%FT%T%.f").unwrap_or_default().0.and_utc()
+pub fn listed_time(text: &str) -> jiff::Timestamp {
+    // Swift leaves out the zone.
+    text.parse().or_else(|_| format!("{text}Z").parse()).unwrap_or_default()
 }
 
 /// Parses an HTTP date into seconds since 1970. Returns 0 if it is malformed.
 pub fn header_time(text: &str) -> i64 {
-    chrono::DateTime::parse_from_rfc2822(text).map_or(0, |time| time.timestamp())
+    jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).map_or(0, |time| time.as_second())
 }

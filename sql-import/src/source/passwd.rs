@@ -127,5 +127,5 @@ fn last_day(changed: &str, max_age: &str) -> Option<String> {
         0 => 0,
         changed => i64::from(changed) + max_age.parse::<i64>().ok().filter(|days| (0..NO_MAX_AGE).contains(days))?,
     };
-    Some(chrono::DateTime::from_timestamp(day * 86_400, 0)?.date_naive().to_string())
+    Some(flotilla_auth::utc::of_seconds(day * 86_400).date().to_string())
 }

@@ -2,7 +2,9 @@
 //! without a time means the end of that day.
 
 use anyhow::{Context, Result, bail, ensure};
-use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
+use flotilla_auth::utc;
+use jiff::fmt::strtime::{self, BrokenDownTime};
+use jiff::tz::Offset;
 
 use crate::mapping::DateOrder;
 
@@ -10,7 +12,7 @@ const DAY_MS: i64 = 86_400_000;
 /// The day number of 1970-01-01 in spreadsheets, which count from 1899-12-30.
 const SPREADSHEET_1970: f64 = 25_569.0;
 
-const DAYS: [&str; 10] = [
+const DAYS: [&str; 17] = [
     "%Y-%m-%d",
     "%Y/%m/%d",
     "%Y.%m.%d",
@@ -21,10 +23,18 @@ const DAYS: [&str; 10] = [
     "%B %d, %Y",
     "%B %d %Y",
     "%A, %B %d, %Y",
+    "%a, %B %d, %Y",
+    "%d %b %Y",
+    "%d-%b-%Y",
+    "%b %d, %Y",
+    "%b %d %Y",
+    "%A, %b %d, %Y",
+    "%a, %b %d, %Y",
 ];
 const DAY_FIRST: [&str; 2] = ["%d/%m/%Y", "%d-%m-%Y"];
 const MONTH_FIRST: [&str; 2] = ["%m/%d/%Y", "%m-%d-%Y"];
 const TIMES: [&str; 6] = [" %H:%M:%S%.f", "T%H:%M:%S%.f", " %H:%M", "T%H:%M", " %I:%M:%S %p", " %I:%M %p"];
+const ZONES: [&str; 5] = ["", " %:::z", " %z", " Z", " z"];
 
 pub(crate) fn read(text: &str, unit: Option<&str>, order: Option<DateOrder>) -> Result<u64> {
     // Tables express "never" with the earliest or latest date of their type.
@@ -90,7 +100,9 @@ fn from_number(number: f64, unit: Option<&str>) -> Result<i64> {
 }
 
 fn from_text(text: &str, order: Option<DateOrder>) -> Result<i64> {
-    let as_any = |days: &[&str]| days.iter().find_map(|day| as_format(text.trim_end_matches(" UTC"), day));
+    // Java, .NET and spreadsheets write no-break spaces and a typographic minus, which the library does not read.
+    let plain = text.replace(char::is_whitespace, " ").replace('\u{2212}', "-");
+    let as_any = |days: &[&str]| days.iter().find_map(|day| as_format(plain.trim_end_matches(" UTC"), day));
     let found = match (as_any(&DAYS), order) {
         (Some(ms), _) => Some(ms),
         (None, Some(DateOrder::Dmy)) => as_any(&DAY_FIRST),
@@ -108,13 +120,14 @@ fn from_text(text: &str, order: Option<DateOrder>) -> Result<i64> {
 }
 
 fn as_format(text: &str, day: &str) -> Option<i64> {
-    let (date, rest) = NaiveDate::parse_and_remainder(text, day).ok().filter(|(date, _)| date.year() >= 1000)?;
+    let (parsed, length) = BrokenDownTime::parse_prefix(day, text).ok()?;
+    let date = parsed.to_date().ok().filter(|date| date.year() >= 1000)?;
+    let rest = &text[length..];
     if rest.is_empty() {
-        return Some(NaiveDateTime::from(date).and_utc().timestamp_millis() + DAY_MS - 1);
+        return Some(utc::to_ms(date.into(), Offset::UTC) + DAY_MS - 1);
     }
-    TIMES.iter().find_map(|time| {
-        let zoned = DateTime::parse_from_str(text, &format!("{day}{time} %#z")).map(|at| at.naive_utc());
-        let at = zoned.or_else(|_| NaiveDateTime::parse_from_str(text, &format!("{day}{time}"))).ok()?;
-        Some(at.and_utc().timestamp_millis())
-    })
+
+    let mut formats = TIMES.iter().flat_map(|time| ZONES.map(|zone| format!("{time}{zone}")));
+    let time = formats.find_map(|format| strtime::parse(format, rest).ok())?;
+    Some(utc::to_ms(date.to_datetime(time.to_time().ok()?), time.offset().unwrap_or(Offset::UTC)))
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chrono::NaiveDateTime;
 use flotilla_auth::name;
 use flotilla_model::{State, User, Username};
 
@@ -94,9 +93,9 @@ fn is_newer(state: &State, entry: &Entry, user: &User) -> bool {
 /// Parses a time such as `20260131235959Z`.
 fn unix_ms(text: &str) -> Option<u64> {
     let digits = text.strip_suffix('Z')?.get(..14)?;
-    let time = NaiveDateTime::parse_from_str(digits, "%Y%m%d%H%M%S").ok()?;
+    let seconds = flotilla_auth::utc::parse("%Y%m%d%H%M%S", digits)?;
 
-    u64::try_from(time.and_utc().timestamp_millis()).ok()
+    u64::try_from(seconds * 1_000).ok()
 }
 
 fn another_entry(username: &Username) -> String {

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use chrono::NaiveDateTime;
+use flotilla_auth::utc;
 
 /// The format of times in MDTM, MFMT and MLSD. They are in UTC.
 pub(crate) const TIME_FORMAT: &str = "%Y%m%d%H%M%S";
@@ -36,7 +36,7 @@ pub(crate) fn mode(text: &[u8]) -> Option<u32> {
 /// Parses a time, and returns its Unix seconds. A fraction of a second is dropped.
 pub(crate) fn time(text: &[u8]) -> Option<i64> {
     let whole = text.split(|byte| *byte == b'.').next().filter(|whole| whole.len() == 14)?;
-    Some(NaiveDateTime::parse_from_str(str::from_utf8(whole).ok()?, TIME_FORMAT).ok()?.and_utc().timestamp())
+    utc::parse(TIME_FORMAT, str::from_utf8(whole).ok()?)
 }
 
 /// Parses the address of PORT, such as `192,0,2,1,195,80`.

@@ -45,8 +45,7 @@ pub(crate) fn etag(stat: &FileStat) -> String {
 }
 
 pub(crate) fn last_modified(stat: &FileStat) -> String {
-    let modified = chrono::DateTime::from_timestamp(stat.mtime.0, 0).unwrap_or_default();
-    modified.format("%a, %d %b %Y %T GMT").to_string()
+    flotilla_auth::utc::http_date(stat.mtime.0)
 }
 
 /// Returns the headers of a file of which `length` bytes follow.

@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 
 use flotilla_auth::Cidr;
+use flotilla_auth::utc;
 use flotilla_model::{Filters, LoginMethods, PortalRight, State, Status, TotpOwner, User, UserSpec};
 
 use crate::connection::Protocol;
 use crate::login_monitor::{RefusalCause, RefusalReason};
 use crate::rules::{LocalTime, Ruling, Source};
-use crate::text::utc;
 
 /// The most allowed ranges that a ruling lists.
 const MAX_LISTED: usize = 8;
@@ -20,7 +20,7 @@ pub enum LoginForbidden {
     #[error("user is disabled")]
     Disabled,
     /// The user expired at this time, in milliseconds since the Unix epoch.
-    #[error("user expired on {}", utc(*.0))]
+    #[error("user expired on {}", utc::display(*.0))]
     Expired(u64),
     #[error("user may not log in on {0}")]
     AccessTime(LocalTime),

@@ -2,13 +2,12 @@
 
 use std::io::Write as _;
 
-use chrono::{DateTime, Datelike, Timelike};
 use flotilla_session::FileStat;
+use jiff::Timestamp;
 
 use super::attributes::wire_mode;
 use super::numbers::mode;
 
-const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 /// `ls` shows the year instead of the time for files older than half a Gregorian year.
 const HALF_YEAR_S: i64 = 31_556_952 / 2;
 
@@ -59,13 +58,9 @@ fn permission_letters(bits: u32) -> [u8; 9] {
 
 fn put_date(out: &mut Vec<u8>, at_s: i64, now_s: i64) {
     // A time beyond the calendar's range is shown as 1970.
-    let time = DateTime::from_timestamp(at_s, 0).unwrap_or_default().naive_utc();
-    let (year, month, day) = (time.year(), MONTHS[time.month0() as usize], time.day());
-    if at_s > now_s - HALF_YEAR_S && at_s <= now_s {
-        put(out, format_args!("{month} {day:>2} {:02}:{:02}", time.hour(), time.minute()));
-    } else {
-        put(out, format_args!("{month} {day:>2}  {year:>4}"));
-    }
+    let time = Timestamp::from_second(at_s).unwrap_or_default();
+    let is_recent = at_s > now_s - HALF_YEAR_S && at_s <= now_s;
+    put(out, format_args!("{}", time.strftime(if is_recent { "%b %e %H:%M" } else { "%b %e  %_4Y" })));
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ impl S3 {
         for xml::Upload { key, upload_id, initiated } in xml::uploads(&listed.ok()?)? {
             let is_probe = key.starts_with(&format!("{home}{INTERNAL_DIR}/probe-"));
             if !key.starts_with(home)
-                || !is_older(listed_time(&initiated).timestamp(), if is_probe { PROBE_AGE } else { UPLOAD_AGE })
+                || !is_older(listed_time(&initiated).as_second(), if is_probe { PROBE_AGE } else { UPLOAD_AGE })
             {
                 continue;
             }

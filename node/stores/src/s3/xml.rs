@@ -70,7 +70,7 @@ pub fn page(response: &StoreResponse) -> VfsResult<Page> {
         if listed.encoding_type.as_deref() == Some("url") {
             key = percent_encoding::percent_decode_str(&key.replace('+', " ")).decode_utf8_lossy().into_owned();
         }
-        let modified = listed_time(&last_modified).timestamp();
+        let modified = listed_time(&last_modified).as_second();
         if key.ends_with('/') { Object::folder(&key) } else { Object { key, size, modified, ..Object::default() } }
     };
     let next = listed.is_truncated.then(|| listed.next_continuation_token.ok_or_else(unexpected)).transpose()?;

@@ -31,7 +31,7 @@ impl Entry {
             return Object::folder(&key);
         }
         // Round up, as HEAD does.
-        let modified = time.timestamp() + i64::from(time.timestamp_subsec_nanos() > 0);
+        let modified = time.as_second() + i64::from(time.subsec_nanosecond() > 0);
         let size = if self.hash == EMPTY_HASH { 0 } else { self.bytes };
         Object { key, size, modified, ..Object::default() }
     }

@@ -1,6 +1,6 @@
 //! Logs one line for each successful command, with the same fields and `sender` values as SFTPGo.
 
-use chrono::DateTime;
+use flotilla_auth::utc;
 use flotilla_vfs::SetStat;
 
 use crate::files::path::VPath;
@@ -42,7 +42,7 @@ impl Mount {
         via: RequestSource,
         Line { path, target, attributes, ssh_command }: Line<'_>,
     ) {
-        let time = |seconds| Some(DateTime::from_timestamp(seconds, 0)?.format("%FT%T").to_string());
+        let time = |seconds| utc::of_seconds(seconds).strftime("%FT%T").to_string();
         tracing::info!(
             sender,
             local_addr = %self.session.connection.local(),
@@ -55,8 +55,8 @@ impl Mount {
             filemode = attributes.mode.map(|mode| format!("{:04o}", mode & 0o777)),
             uid = attributes.owner.map(|(uid, _)| uid),
             gid = attributes.owner.map(|(_, gid)| gid),
-            access_time = attributes.times.and_then(|(accessed, _)| time(accessed)),
-            modification_time = attributes.times.and_then(|(_, modified)| time(modified)),
+            access_time = attributes.times.map(|(accessed, _)| time(accessed)),
+            modification_time = attributes.times.map(|(_, modified)| time(modified)),
             size = attributes.size,
             ssh_command,
             connection_id = %self.session.id,

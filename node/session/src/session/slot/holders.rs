@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_auth::utc;
 use flotilla_cluster::lease::TTL_MS;
 use flotilla_cluster::{Cluster, ProbeAnswer};
 use flotilla_model::{NodeId, Refusal, SessionId, SlotHolder, State, Username};
 use futures::{StreamExt, TryStreamExt};
 use tokio::time::{Instant, timeout, timeout_at};
-
-use crate::text::utc;
 
 /// The time in which a node must report whether its sessions are alive. It includes the 2 s for which that node waits
 /// for a silent client.
@@ -139,7 +138,7 @@ pub(super) fn describe(cluster: &dyn Cluster, refusal: &Refusal) -> String {
     let one = |holder: &SlotHolder| {
         let node = holder.session.node;
         let name = state.node(node).map_or_else(|| format!("node {node}"), |row| row.name.clone());
-        format!("on {name} from {} since {}", holder.remote, utc(holder.opened_wall.0))
+        format!("on {name} from {} since {}", holder.remote, utc::display(holder.opened_wall.0))
     };
     holders.iter().take(MAX_DESCRIBED_HOLDERS).map(one).collect::<Vec<_>>().join("; ")
 }
