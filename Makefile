@@ -274,7 +274,7 @@ ssh-audit:       ## ssh-audit against a node: fails on anything beyond the accep
 	$(CARGO) build --locked -p flotilla
 	jepsen/scripts/ssh-audit.sh
 
-suites:          ## other projects' SFTP and FTP suites against a node (root on Debian, with Go and a JDK; some minutes; ARGS=ftp)
+suites:          ## other projects' SFTP and FTP suites against a node (root on Debian, with Go 1.27 and Java 25; some minutes; ARGS=ftp)
 	$(CARGO) build --release --locked -p flotilla
 	TOOLS=$(TARGET)/tmp unshare --mount jepsen/scripts/suites.sh $(TARGET)/release/flotilla $(ARGS)
 

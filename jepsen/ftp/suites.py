@@ -1,4 +1,4 @@
-"""Runs tnftp, Commons Net and rclone's FTP suite against a node. It needs Debian, Go and a JDK.
+"""Runs tnftp, Commons Net and rclone's FTP suite against a node. It needs Debian, Go 1.27 and Java 25.
 
 The gate leaves this file out. To run it alone: jepsen/pytest.sh ftp PROGRAM target/tmp -s suites.py
 """

@@ -1,7 +1,7 @@
 //! Asks before a change that ends sessions or cannot be undone.
 
 use flotilla_api::ApiError;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::fields::{CSRF, REQUEST_ID};
@@ -17,7 +17,7 @@ const BACK: &str = "back";
 pub struct Question {
     pub title: String,
     /// What the change does, with numbers.
-    pub consequences: Markup,
+    pub consequences: Html,
     /// The arguments of the `flotilla` command that does the same, if there is one.
     pub command: Vec<String>,
     /// The label of the button that confirms.

@@ -9,7 +9,7 @@ use flotilla_api::service::AppliedChange;
 use flotilla_api::service::request::request_context;
 use flotilla_api::{Caller, Service, Verb};
 use flotilla_model::RequestId;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
@@ -66,13 +66,13 @@ impl Context {
     }
 
     /// Marks a part of the page as live. The browser then gets the part again whenever it changes.
-    pub fn live(&self, id: &'static str, content: Markup) -> Markup {
+    pub fn live(&self, id: &'static str, content: Html) -> Html {
         self.parts.lock().insert(id, content.clone().into_string());
         html! { div data-part=(id) { (content) } }
     }
 
     /// Renders a user's name, as a link if the caller may open the user.
-    pub fn user_link(&self, name: &str) -> Markup {
+    pub fn user_link(&self, name: &str) -> Html {
         html! {
             @if self.may(Verb::GetUser) { a.name href=(ui::url("/user", &[("name", name)])) { (ui::text(name)) } }
             @else { b { (ui::text(name)) } }
@@ -80,13 +80,13 @@ impl Context {
     }
 
     /// Renders the hidden fields that every POST form needs.
-    pub fn form_tokens(&self) -> Markup {
+    pub fn form_tokens(&self) -> Html {
         let (csrf, id) = (self.visit.cookies.csrf_token(), self.next_request_id.to_string());
         ui::hidden([(CSRF, csrf.as_str()), (REQUEST_ID, id.as_str())])
     }
 
     /// Renders a form that posts to the current address.
-    pub fn form_card(&self, form: &ui::Form<'_>, fields: Markup, button: &str, cancel: String) -> Markup {
+    pub fn form_card(&self, form: &ui::Form<'_>, fields: Html, button: &str, cancel: String) -> Html {
         html! {
             form.card.form.admin-form method="post" action=(self.visit.target) {
                 (form.problem()) (fields) (self.form_tokens())
@@ -96,13 +96,13 @@ impl Context {
     }
 
     /// Renders a submit button with further CSS classes. It is off without a quorum.
-    pub fn submit(&self, classes: &str, label: impl Render) -> Markup {
+    pub fn submit(&self, classes: &str, label: impl ToHtml) -> Html {
         let reason = (!self.caller.has_quorum()).then_some("Nothing can be changed without a quorum.");
         html! { button class={ "button " (classes) } disabled[reason.is_some()] title=[reason] { (label) } }
     }
 
     /// Renders a button that posts `fields` to `path`. It is absent if the caller may not use that route.
-    pub fn post_button(&self, path: &str, fields: &[(&str, &str)], classes: &str, label: impl Render) -> Markup {
+    pub fn post_button(&self, path: &str, fields: &[(&str, &str)], classes: &str, label: impl ToHtml) -> Html {
         let is_allowed = crate::route_table().any(|route| (route.0, route.1) == ("POST", path) && self.may(route.2));
         html! {
             @if is_allowed {

@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use flotilla_api::{ApiError, Code};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::fields::{CSRF, Fields};
 use crate::reply::Page;
@@ -56,7 +56,7 @@ pub fn page(visit: &Visit, error: &ApiError, form: Option<&Fields>) -> Page {
     Page::new(title, content).with_error(Some(error))
 }
 
-fn resend_button(visit: &Visit, form: &Fields, label: &str) -> Markup {
+fn resend_button(visit: &Visit, form: &Fields, label: &str) -> Html {
     let mut form = form.clone();
     form.set(CSRF, visit.cookies.csrf_token());
     html! {

@@ -1,8 +1,8 @@
 //! The frame around every page: the document, the navigation, the top bar and the outage banner.
 
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 use flotilla_api::service::nodes::summary::Summary;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::reply::Page;
@@ -63,10 +63,11 @@ pub fn without_login(visit: &Visit, page: Page) -> Response {
     document(visit, &page, "bare", body)
 }
 
-fn document(visit: &Visit, page: &Page, class: &str, body: Markup) -> Response {
+fn document(visit: &Visit, page: &Page, class: &str, body: Html) -> Response {
     let document = assets::SITE.document(&format!("{} · Flotilla", page.title), visit.cookies.theme(), class, body);
     // The header lets the script tell the console's pages from a proxy's error pages.
-    (page.status, [("flotilla-page", "1")], visit.cookies.clear_notice(), Html(document)).into_response()
+    (page.status, [("flotilla-page", "1")], visit.cookies.clear_notice(), axum::response::Html(document))
+        .into_response()
 }
 
 /// Describes what a page depends on outside its live parts. When this changes, the script replaces the whole page.
@@ -89,7 +90,7 @@ fn may_open(cx: &Context, path: &str) -> bool {
     }
 }
 
-pub fn navigation(cx: &Context, summary: &Summary) -> Markup {
+pub fn navigation(cx: &Context, summary: &Summary) -> Html {
     // `/user/edit` belongs to `/users`.
     let section = |path: &'static str| path.split('/').nth(1).map(|name| name.trim_end_matches('s'));
     let page = if cx.path == "/directories" { "/logins" } else { cx.path };
@@ -115,7 +116,7 @@ pub fn navigation(cx: &Context, summary: &Summary) -> Markup {
     }
 }
 
-pub fn outage(cx: &Context, summary: &Summary) -> Markup {
+pub fn outage(cx: &Context, summary: &Summary) -> Html {
     let Some(outage) = &summary.outage else { return html! {} };
     let text = html! {
         b { "No quorum: " (ui::text(&summary.node)) " gets no answer from a majority of the voters." }
@@ -131,7 +132,7 @@ pub fn outage(cx: &Context, summary: &Summary) -> Markup {
     ui::notice(Tone::Bad, text, help)
 }
 
-fn top_bar(cx: &Context, is_live: bool) -> Markup {
+fn top_bar(cx: &Context, is_live: bool) -> Html {
     html! {
         header.top {
             form.find role="search" aria-label="Everything" action=(ui::url("/search", &[])) {
@@ -149,7 +150,7 @@ fn top_bar(cx: &Context, is_live: bool) -> Markup {
     }
 }
 
-fn account_menu(cx: &Context) -> Markup {
+fn account_menu(cx: &Context) -> Html {
     let theme = cx.visit.cookies.theme().unwrap_or_default();
     let admin = cx.caller.admin().map_or("", |name| name.as_str());
     html! {
@@ -170,7 +171,7 @@ fn account_menu(cx: &Context) -> Markup {
     }
 }
 
-fn shortcuts(cx: &Context) -> Markup {
+fn shortcuts(cx: &Context) -> Html {
     html! {
         dialog #shortcuts .card aria-labelledby="shortcuts-title" {
             form.form method="dialog" {

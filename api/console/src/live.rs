@@ -57,7 +57,9 @@ impl LivePage {
         let mut changed = parts.clone();
         changed.retain(|id, html| self.sent.get(id) != Some(html));
         self.sent = parts;
-        let whole = changed.remove("layout").map(|layout| json!({"layout": layout, "html": page.content.0}));
+        let whole = changed
+            .remove("layout")
+            .map(|layout| json!({"layout": layout, "html": page.content.clone().into_string()}));
         let update = json!({"node": summary.node, "page": whole, "parts": changed});
         Some(Event::default().retry(INTERVAL).data(update.to_string()))
     }

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use flotilla_api::{ApiError, Code};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::fields::Fields;
 use crate::reply::Page;
@@ -89,7 +89,7 @@ pub fn login_page(console: &Console, visit: &Visit, values: &Fields, error: Opti
     frame::without_login(visit, Page::new(title, content).with_error(error))
 }
 
-fn login_fields(form: &Form<'_>) -> Markup {
+fn login_fields(form: &Form<'_>) -> Html {
     html! {
         (form.field("username", "Name").autocomplete("username").required().autofocus().text())
         (form.field("password", "Password").autocomplete("current-password").required().password())
@@ -97,7 +97,7 @@ fn login_fields(form: &Form<'_>) -> Markup {
     }
 }
 
-fn first_run_fields(form: &Form<'_>) -> Markup {
+fn first_run_fields(form: &Form<'_>) -> Html {
     html! {
         p.soft {
             "This cluster has no admin yet. Its first admin token proves that it is yours. "

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use flotilla_api::ApiError;
 use http::StatusCode;
-use maud::Markup;
+use maud::Html;
 
 /// The result of a handler. An error becomes a page that retains the form and can send it again.
 pub type Outcome = Result<Reply, ApiError>;
@@ -27,11 +27,11 @@ pub struct Page {
     pub title: String,
     pub status: StatusCode,
     /// The content inside the frame, with one `h1`.
-    pub content: Markup,
+    pub content: Html,
 }
 
 impl Page {
-    pub fn new(title: impl Into<String>, content: Markup) -> Page {
+    pub fn new(title: impl Into<String>, content: Html) -> Page {
         Page { title: title.into(), status: StatusCode::OK, content }
     }
 
@@ -74,8 +74,8 @@ impl Notice {
     }
 }
 
-impl maud::Render for Notice {
-    fn render(&self) -> Markup {
-        crate::ui::result(self.is_warning, &self.text)
+impl maud::ToHtml for Notice {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(crate::ui::result(self.is_warning, &self.text));
     }
 }

@@ -1,13 +1,13 @@
 //! Renders the secret for one-time codes, for an authenticator app.
 
 use flotilla_auth::totp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use qrcode::{Color, QrCode};
 
 use crate::{code, copy_button, hidden};
 
 /// Renders a new secret, or the posted one, which the app has scanned already.
-pub fn new_secret(name: &str, posted: &str) -> Markup {
+pub fn new_secret(name: &str, posted: &str) -> Html {
     let secret = if posted.is_empty() { totp::new_secret() } else { posted.to_owned() };
     html! {
         p { "Scan this new secret with an authenticator app, or type it in. It is not shown again." }
@@ -18,7 +18,7 @@ pub fn new_secret(name: &str, posted: &str) -> Markup {
 }
 
 /// Renders black on white in every theme, with the margin that scanners need.
-fn qr_image(code: &QrCode) -> Markup {
+fn qr_image(code: &QrCode) -> Html {
     const MARGIN: usize = 4;
     let (width, side) = (code.width(), code.width() + 2 * MARGIN);
     let dark = code.to_colors().into_iter().enumerate().filter(|(_, color)| *color == Color::Dark);

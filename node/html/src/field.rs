@@ -1,6 +1,6 @@
 //! Renders one input of a form, with its label, hint and error.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::{text, visible};
 
@@ -10,7 +10,7 @@ pub struct Field<'a> {
     label: &'a str,
     value: &'a str,
     error: Option<String>,
-    hint: Markup,
+    hint: Html,
     placeholder: Option<&'a str>,
     autocomplete: Option<&'a str>,
     is_required: bool,
@@ -18,13 +18,13 @@ pub struct Field<'a> {
     form_has_error: bool,
 }
 
-pub fn hidden<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Markup {
+pub fn hidden<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Html {
     html! { @for (name, value) in fields { input type="hidden" name=(name) value=(value); } }
 }
 
 impl<'a> Field<'a> {
     pub fn new(name: &'a str, label: &'a str, value: &'a str, error: Option<String>, form_has_error: bool) -> Self {
-        let (has_focus, hint, placeholder, autocomplete) = (error.is_some(), Markup::default(), None, None);
+        let (has_focus, hint, placeholder, autocomplete) = (error.is_some(), Html::default(), None, None);
         Field {
             name,
             label,
@@ -39,8 +39,8 @@ impl<'a> Field<'a> {
         }
     }
 
-    pub fn hint(self, hint: impl Render) -> Self {
-        Field { hint: hint.render(), ..self }
+    pub fn hint(self, hint: impl ToHtml) -> Self {
+        Field { hint: hint.to_html(), ..self }
     }
 
     pub fn placeholder(self, placeholder: &'a str) -> Self {
@@ -60,26 +60,26 @@ impl<'a> Field<'a> {
         Field { has_focus: self.has_focus || !self.form_has_error, ..self }
     }
 
-    pub fn text(self) -> Markup {
+    pub fn text(self) -> Html {
         self.input("text")
     }
 
     /// Renders a password input that browsers do not fill with the person's own password.
-    pub fn password(self) -> Markup {
+    pub fn password(self) -> Html {
         Field { autocomplete: self.autocomplete.or(Some("new-password")), ..self }.input("password")
     }
 
     /// Renders a text input that suggests the options of the `datalist` with this id.
-    pub fn suggesting(self, list: &str) -> Markup {
+    pub fn suggesting(self, list: &str) -> Html {
         self.labelled(self.control("text", self.value, Some(list)))
     }
 
-    pub fn input(self, kind: &str) -> Markup {
+    pub fn input(self, kind: &str) -> Html {
         self.labelled(self.control(kind, self.value, None))
     }
 
     /// Renders a number with a choice of units, which is the field `NAME.unit`.
-    pub fn amount(self, number: &str, unit: &str, units: &[&str]) -> Markup {
+    pub fn amount(self, number: &str, unit: &str, units: &[&str]) -> Html {
         let listed = units.iter().copied().chain((!units.contains(&unit)).then_some(unit));
         self.labelled(html! { div.amount {
             (self.control("text", number, None))
@@ -89,7 +89,7 @@ impl<'a> Field<'a> {
         } })
     }
 
-    fn control(&self, kind: &str, value: &str, list: Option<&str>) -> Markup {
+    fn control(&self, kind: &str, value: &str, list: Option<&str>) -> Html {
         html! {
             input id=(self.id()) type=(kind) name=(self.name) value=(value) placeholder=[self.placeholder] list=[list]
                 autocomplete=[self.autocomplete] autocapitalize="off" spellcheck="false" required[self.is_required]
@@ -97,7 +97,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    pub fn textarea(self, rows: usize) -> Markup {
+    pub fn textarea(self, rows: usize) -> Html {
         // HTML drops the first line end of a textarea.
         self.labelled(html! {
             textarea id=(self.id()) name=(self.name) rows=(rows) placeholder=[self.placeholder] spellcheck="false"
@@ -107,7 +107,7 @@ impl<'a> Field<'a> {
     }
 
     /// Renders a list of values with their labels. A current value that is not among them is added.
-    pub fn select(self, options: &[(&str, &str)]) -> Markup {
+    pub fn select(self, options: &[(&str, &str)]) -> Html {
         let is_listed = self.value.is_empty() || options.iter().any(|(value, _)| *value == self.value);
         self.labelled(html! {
             select id=(self.id()) name=(self.name) autofocus[self.has_focus] aria-invalid=[self.invalid()]
@@ -119,7 +119,7 @@ impl<'a> Field<'a> {
         })
     }
 
-    fn labelled(&self, control: Markup) -> Markup {
+    fn labelled(&self, control: Html) -> Html {
         html! {
             div.field {
                 label for=(self.id()) { (visible(self.label)) }

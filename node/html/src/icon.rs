@@ -1,6 +1,6 @@
 //! The icons, as inline SVG.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 /// An icon. Screen readers skip it unless it is [`Icon::labelled`].
 #[derive(Clone, Copy)]
@@ -34,15 +34,15 @@ pub enum Icon {
     More,
 }
 
-impl Render for Icon {
-    fn render(&self) -> Markup {
-        html! { svg.i viewBox="0 0 16 16" aria-hidden="true" { path d=(self.outline()) {} } }
+impl ToHtml for Icon {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(html! { svg.i viewBox="0 0 16 16" aria-hidden="true" { path d=(self.outline()) {} } });
     }
 }
 
 impl Icon {
     /// Renders an icon that stands for a word. `class` gives its colour.
-    pub fn labelled(self, class: &str, label: &str) -> Markup {
+    pub fn labelled(self, class: &str, label: &str) -> Html {
         html! { svg.i.(class) viewBox="0 0 16 16" role="img" aria-label=(label) { path d=(self.outline()) {} } }
     }
 

@@ -1,6 +1,6 @@
 //! Renders headings, cards, notices, meters and other parts that many pages use. Pass "" for a slot that stays empty.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::{Cookies, Icon, text};
 
@@ -34,18 +34,18 @@ impl Tone {
 }
 
 /// Renders a page's heading, the line below it, and its buttons.
-pub fn heading(title: impl Render, subtitle: impl Render, buttons: impl Render) -> Markup {
+pub fn heading(title: impl ToHtml, subtitle: impl ToHtml, buttons: impl ToHtml) -> Html {
     html! { div.head { div { h1 { (title) } p.soft { (subtitle) } } div.row { (buttons) } } }
 }
 
 /// Renders a card. `corner` is one element that stands right of the title.
-pub fn card(title: impl Render, corner: impl Render, content: impl Render) -> Markup {
+pub fn card(title: impl ToHtml, corner: impl ToHtml, content: impl ToHtml) -> Html {
     html! { section.card { header { h2 { (title) } (corner) } (content) } }
 }
 
 /// Renders a table that scrolls by itself if it is too wide. Each column has a title and CSS classes: `n` for
 /// numbers, and `wide` to hide it on narrow screens. A column without a title holds buttons.
-pub fn table(label: &str, columns: &[(&str, &str)], rows: Markup) -> Markup {
+pub fn table(label: &str, columns: &[(&str, &str)], rows: Html) -> Html {
     html! {
         div.scroll tabindex="0" role="group" aria-label=(label) {
             table {
@@ -60,26 +60,26 @@ pub fn table(label: &str, columns: &[(&str, &str)], rows: Markup) -> Markup {
     }
 }
 
-pub fn pill(tone: Tone, word: impl Render) -> Markup {
+pub fn pill(tone: Tone, word: impl ToHtml) -> Html {
     html! { span.pill.(tone.class()) { (tone.icon()) (word) } }
 }
 
 /// Renders an icon in a circle.
-pub fn mark(tone: Tone, icon: Icon) -> Markup {
+pub fn mark(tone: Tone, icon: Icon) -> Html {
     html! { span.mark.(tone.class()) { (icon) } }
 }
 
-pub fn notice(tone: Tone, text: impl Render, button: impl Render) -> Markup {
+pub fn notice(tone: Tone, text: impl ToHtml, button: impl ToHtml) -> Html {
     html! { div.notice.(tone.class()) { (tone.icon()) p { (text) } (button) } }
 }
 
 /// Renders the content of a card that has nothing to list.
-pub fn empty(icon: Icon, title: impl Render, text: impl Render, buttons: impl Render) -> Markup {
+pub fn empty(icon: Icon, title: impl ToHtml, text: impl ToHtml, buttons: impl ToHtml) -> Html {
     html! { div.empty { (mark(Tone::Soft, icon)) b { (title) } p.soft { (text) } div.row { (buttons) } } }
 }
 
 /// Renders a bar for the used and the arriving part of a limit. It turns amber at 90 %.
-pub fn meter(used: u64, arriving: u64, limit: u64) -> Markup {
+pub fn meter(used: u64, arriving: u64, limit: u64) -> Html {
     let percent = |amount: u64| (amount as f64 * 100.0 / limit.max(1) as f64).min(100.0);
     let width = |amount| format!("{:.1}%", percent(amount));
     html! {
@@ -91,7 +91,7 @@ pub fn meter(used: u64, arriving: u64, limit: u64) -> Markup {
 }
 
 /// Renders links of which one is current. Each has a label, an address, and whether it is the current one.
-pub fn tabs<'a>(label: &str, links: impl IntoIterator<Item = (&'a str, String, bool)>) -> Markup {
+pub fn tabs<'a>(label: &str, links: impl IntoIterator<Item = (&'a str, String, bool)>) -> Html {
     html! {
         nav.tabs aria-label=(label) {
             @for (label, url, is_current) in links {
@@ -102,22 +102,22 @@ pub fn tabs<'a>(label: &str, links: impl IntoIterator<Item = (&'a str, String, b
 }
 
 /// Renders a button that copies the text of the element with this id.
-pub fn copy_button(id: &str) -> Markup {
+pub fn copy_button(id: &str) -> Html {
     html! { button.button.slim.scripted type="button" data-copy=(id) aria-live="polite" { "Copy" } }
 }
 
 /// Renders the result of a change with the focus, so that screen readers announce it.
-pub fn result(is_warning: bool, message: &str) -> Markup {
+pub fn result(is_warning: bool, message: &str) -> Html {
     let tone = if is_warning { Tone::Warn } else { Tone::Good };
     html! { div #result role="status" tabindex="-1" autofocus { (notice(tone, text(message), "")) } }
 }
 
 /// Renders the result that the previous request has left in a cookie.
-pub fn last_result(cookies: &Cookies) -> Markup {
+pub fn last_result(cookies: &Cookies) -> Html {
     cookies.notice().map(|(is_warning, message)| result(is_warning, &message)).unwrap_or_default()
 }
 
-pub fn brand(name: &str) -> Markup {
+pub fn brand(name: &str) -> Html {
     html! {
         div.brand {
             svg viewBox="0 0 28 24" aria-hidden="true" {
@@ -127,4 +127,9 @@ pub fn brand(name: &str) -> Markup {
             span { (name) }
         }
     }
+}
+
+/// Returns whether a part of a page has no content. It copies the part, because `Html` lends no text.
+pub fn is_blank(part: &Html) -> bool {
+    part.clone().into_string().is_empty()
 }

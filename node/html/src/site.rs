@@ -3,7 +3,7 @@
 use axum::body::Bytes;
 use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use sha2::{Digest, Sha256};
 
 use crate::visible;
@@ -100,7 +100,7 @@ impl Site {
         format!("{}?{}", asset.path, self.version)
     }
 
-    pub fn document(&self, title: &str, theme: Option<&str>, class: &str, body: Markup) -> String {
+    pub fn document(&self, title: &str, theme: Option<&str>, class: &str, body: Html) -> String {
         let document = html! {
             (DOCTYPE)
             html lang="en" data-theme=[theme] {

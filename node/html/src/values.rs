@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use flotilla_auth::size;
 use flotilla_model::is_hidden;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Escapes characters that are invisible or change the text direction, for example as `\u{202e}`.
 pub fn visible(text: impl Display) -> String {
@@ -19,12 +19,12 @@ pub fn visible(text: impl Display) -> String {
 }
 
 /// Renders text that someone else chose. It cannot reorder the text around it.
-pub fn text(text: impl Display) -> Markup {
+pub fn text(text: impl Display) -> Html {
     html! { bdi { (visible(text)) } }
 }
 
 /// Renders a path, an address or a key.
-pub fn code(text: impl Display) -> Markup {
+pub fn code(text: impl Display) -> Html {
     html! { code { bdi dir="ltr" { (visible(text)) } } }
 }
 
@@ -64,18 +64,18 @@ pub fn size_parts(bytes: u64) -> (String, String) {
     (number.to_owned(), unit.to_owned())
 }
 
-pub fn bytes(bytes: u64) -> Markup {
+pub fn bytes(bytes: u64) -> Html {
     let (number, unit) = size_parts(bytes);
     html! { (number) " " span.soft { (unit) } }
 }
 
-pub fn rate(bytes_per_second: u64) -> Markup {
+pub fn rate(bytes_per_second: u64) -> Html {
     let (number, unit) = size_parts(bytes_per_second);
     html! { (number) " " span.soft { (unit) "/s" } }
 }
 
 /// Stands for a figure that a node did not report.
-pub fn unknown() -> Markup {
+pub fn unknown() -> Html {
     html! { span.soft { "unknown" } }
 }
 
@@ -90,27 +90,27 @@ pub fn duration(ms: u64) -> String {
 }
 
 /// Renders a date with its time of day. Like all times, it is in UTC until the script converts it.
-pub fn time(ms: u64) -> Markup {
+pub fn time(ms: u64) -> Html {
     time_element(ms, "full")
 }
 
 /// Renders a time of day.
-pub fn clock(ms: u64) -> Markup {
+pub fn clock(ms: u64) -> Html {
     time_element(ms, "clock")
 }
 
-pub fn day(ms: u64) -> Markup {
+pub fn day(ms: u64) -> Html {
     time_element(ms, "day")
 }
 
 /// Renders the heading of a day, to stand before each entry of a timeline. It is hidden if the entry before is from
 /// the same day. The script decides that again in the browser's time zone.
-pub fn day_heading(ms: u64, previous_ms: Option<u64>) -> Markup {
+pub fn day_heading(ms: u64, previous_ms: Option<u64>) -> Html {
     const DAY_MS: u64 = 86_400_000;
     html! { li.day.small hidden[previous_ms.is_some_and(|previous| previous / DAY_MS == ms / DAY_MS)] { (day(ms)) } }
 }
 
-fn time_element(ms: u64, format: &str) -> Markup {
+fn time_element(ms: u64, format: &str) -> Html {
     let utc = flotilla_auth::utc::display(ms);
     let (day, clock) = utc.trim_end_matches(" UTC").split_once(' ').unwrap_or_default();
     let minute = clock.get(..5).unwrap_or_default();

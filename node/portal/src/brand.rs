@@ -4,7 +4,7 @@ mod accent;
 mod logo;
 
 use flotilla_html::{self as ui, Site};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub use self::accent::{Accent, NoColour};
 pub use self::logo::{Logo, LogoError};
@@ -35,7 +35,7 @@ impl Brand {
     }
 
     /// Renders the logo and the name.
-    pub(crate) fn heading(&self) -> Markup {
+    pub(crate) fn heading(&self) -> Html {
         if !self.has_logo {
             return ui::brand(&self.title);
         }
@@ -43,7 +43,7 @@ impl Brand {
     }
 
     /// Renders the line that says whom to ask, if there is one.
-    pub(crate) fn footer(&self) -> Markup {
+    pub(crate) fn footer(&self) -> Html {
         html! { @if !self.contact.trim().is_empty() { footer.contact { (self.contact) } } }
     }
 }

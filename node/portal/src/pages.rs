@@ -13,14 +13,14 @@ pub mod setup;
 pub mod share;
 pub mod sign_on;
 
-use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use flotilla_html::{self as ui, CSRF, Field, Fields, Icon, Tone};
 use flotilla_model::{PortalRight, User};
 use flotilla_session::VPath;
 use flotilla_session::login::portal::Holder;
 use flotilla_session::rules::patterns::Patterns;
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::brand::Brand;
 use crate::call::Call;
@@ -34,7 +34,7 @@ const SECTIONS: [(&str, &str, Icon, PortalRight); 3] = [
 ];
 
 /// Renders a page for a user who is logged in.
-fn framed(call: &Call, holder: &Holder, title: &str, content: Markup) -> Response {
+fn framed(call: &Call, holder: &Holder, title: &str, content: Html) -> Response {
     let current = |address: &str| call.head.uri.path().starts_with(address).then_some("page");
     let body = html! {
         header.bar {
@@ -61,7 +61,7 @@ fn framed(call: &Call, holder: &Holder, title: &str, content: Markup) -> Respons
 }
 
 /// Renders a page without navigation.
-fn bare(call: &Call, title: &str, class: &str, content: Markup) -> Response {
+fn bare(call: &Call, title: &str, class: &str, content: Html) -> Response {
     let body = html! {
         header { (call.portal.config.brand.heading()) }
         main #main .view { (ui::last_result(&call.cookies)) (content) }
@@ -69,12 +69,12 @@ fn bare(call: &Call, title: &str, class: &str, content: Markup) -> Response {
     document(call, title, &format!("bare {class}"), body)
 }
 
-fn document(call: &Call, title: &str, class: &str, body: Markup) -> Response {
+fn document(call: &Call, title: &str, class: &str, body: Html) -> Response {
     let brand = &call.portal.config.brand;
     let body = html! { (body) (brand.footer()) };
 
     let document = brand.site.document(&format!("{title} · {}", brand.title), None, class, body);
-    (call.cookies.clear_notice(), Html(document)).into_response()
+    (call.cookies.clear_notice(), axum::response::Html(document)).into_response()
 }
 
 /// Renders the page of a request that has failed. A guest has no other page to go to.
@@ -109,7 +109,7 @@ pub(crate) fn turned_away(brand: &Brand, failure: &Failure) -> Response {
     };
 
     let document = brand.site.document(&format!("Refused · {}", brand.title), None, "bare", body);
-    with_status(Some(failure), Html(document).into_response())
+    with_status(Some(failure), axum::response::Html(document).into_response())
 }
 
 /// Says how many files of a form were stored before the failure.
@@ -126,7 +126,7 @@ fn with_status(failure: Option<&Failure>, page: Response) -> Response {
 }
 
 /// Renders why a form was refused.
-fn problem(failure: Option<&Failure>) -> Markup {
+fn problem(failure: Option<&Failure>) -> Html {
     html! {
         @if let Some(failure) = failure {
             div role="alert" tabindex="-1" autofocus {
@@ -141,7 +141,7 @@ fn done(call: &Call, result: &str, to: &str) -> Response {
     (call.cookies.set_notice(false, result), Redirect::to(to)).into_response()
 }
 
-fn csrf(call: &Call) -> Markup {
+fn csrf(call: &Call) -> Html {
     ui::hidden([(CSRF, call.cookies.csrf_token().as_str())])
 }
 
@@ -155,7 +155,7 @@ fn secret_field<'a>(name: &'a str, label: &'a str) -> Field<'a> {
 }
 
 /// Renders the form that uploads files to `action`. The script sends each to an address below `target` instead.
-fn upload_form(action: &str, target: &str, tokens: Markup, takes_folders: bool, hint: Markup) -> Markup {
+fn upload_form(action: &str, target: &str, tokens: Html, takes_folders: bool, hint: Html) -> Html {
     html! {
         form #upload .drop method="post" action=(action) enctype="multipart/form-data" data-target=(target) {
             (tokens)
@@ -175,7 +175,7 @@ fn upload_form(action: &str, target: &str, tokens: Markup, takes_folders: bool, 
 }
 
 /// Renders a folder's name, behind links to the folders above it. Their addresses begin with `base` and end in `end`.
-fn trail(base: &str, top: &str, folder: &VPath, end: &str) -> Markup {
+fn trail(base: &str, top: &str, folder: &VPath, end: &str) -> Html {
     let name = |path: &VPath| ui::text(if path.is_root() { top.to_owned() } else { path::shown(path.name()) });
     let above = Vec::from_iter(path::ancestors(folder).skip(1));
 
@@ -190,12 +190,12 @@ fn trail(base: &str, top: &str, folder: &VPath, end: &str) -> Markup {
 
 /// Renders the patterns of the names that a folder takes, or else of those that it does not take. Patterns that hide
 /// names stay hidden too.
-fn taken_names(user: &User, folder: &VPath) -> Markup {
+fn taken_names(user: &User, folder: &VPath) -> Html {
     let entry = Patterns::new(user, false).entry_in(folder).filter(|entry| !entry.hides);
     let (text, patterns) = match entry {
         Some(entry) if !entry.allowed.is_empty() => ("This folder takes", &entry.allowed),
         Some(entry) if !entry.denied.is_empty() => ("This folder does not take", &entry.denied),
-        _ => return Markup::default(),
+        _ => return Html::default(),
     };
     html! {
         (text) @for (at, pattern) in patterns.iter().enumerate() {
@@ -206,12 +206,12 @@ fn taken_names(user: &User, folder: &VPath) -> Markup {
 }
 
 /// Renders a checksum, which shows after a click.
-fn sum(sha256: &str) -> Markup {
+fn sum(sha256: &str) -> Html {
     html! { details.sum { summary { "Checksum" } code { b { "SHA-256" } " " span { (sha256) } } } }
 }
 
 /// Renders the list of the script's uploads, and the pattern of its rows.
-fn queue() -> Markup {
+fn queue() -> Html {
     html! {
         section #queue .card hidden aria-label="Uploads" {
             header { h2 { "Uploads" } small role="status" {} }

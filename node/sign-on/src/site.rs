@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use flotilla_html::{Cookies, Fields};
 use flotilla_model::{Identity, Person};
 use http::{HeaderValue, header};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::attempt::Attempt;
 use crate::claims::{Claims, text_of};
@@ -57,7 +57,7 @@ impl SignOn {
     }
 
     /// Renders the link that begins a sign-on. A form could not lead to the provider, because of `form-action 'self'`.
-    pub fn link(&self, next: &str) -> Markup {
+    pub fn link(&self, next: &str) -> Html {
         html! {
             a.button.main.sign-on href=(self.start_url(next)) { "Use single sign-on" }
             small { a href={ (self.start_url(next)) "&" (OTHER_ACCOUNT) "=1" } { "Sign on with another account" } }

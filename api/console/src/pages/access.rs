@@ -8,7 +8,7 @@ use flotilla_api::human::permissions::operations;
 use flotilla_api::human::protocols::label;
 use flotilla_api::service::records::dry_run::{AccessAnswer, AccessQuestion, Finding};
 use flotilla_model::{Protocol, RecordKind};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{logins, records};
 use crate::context::Context;
@@ -59,7 +59,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new(format!("Check access of {name}"), content).with_error(error.as_ref()).into())
 }
 
-fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
+fn question_form(cx: &Context, form: &Form<'_>) -> Html {
     let methods = [("", "Any credential"), ("publickey", "Key"), ("password", "Password"), ("sign-on", "Sign-on")];
     let operations = [("", "log in")].into_iter().chain(operations().map(|one| (one.name(), one.name())));
     html! { form.pad.form method="get" action=(ui::url(cx.path, &[])) {
@@ -76,7 +76,7 @@ fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
     } }
 }
 
-fn findings(cx: &Context, answer: &AccessAnswer) -> Markup {
+fn findings(cx: &Context, answer: &AccessAnswer) -> Html {
     let verdict = match (answer.allowed, cx.caller.has_quorum()) {
         (false, _) => ui::pill(Tone::Bad, "Refused"),
         (true, true) if answer.is_barred_lately => ui::pill(Tone::Warn, "Refused from its last address"),
@@ -101,7 +101,7 @@ fn findings(cx: &Context, answer: &AccessAnswer) -> Markup {
     html! { (ui::warnings(&answer.warnings, "")) (ui::card(html! { "Answer " (verdict) }, "", content)) }
 }
 
-fn finding(cx: &Context, finding: &Finding) -> Markup {
+fn finding(cx: &Context, finding: &Finding) -> Html {
     let (title, anchor) = match finding.check {
         "login" => ("Login rules", "rules"),
         "credential" => ("Credential", "login"),

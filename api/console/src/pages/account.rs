@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_api::service::AppliedChange;
 use flotilla_api::{ApiError, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::admins::permissions;
 use crate::context::Context;
@@ -53,7 +53,7 @@ fn page(cx: &Context, error: Option<&ApiError>) -> Reply {
     Page::new("Your profile", content).with_error(error).into()
 }
 
-fn permissions_card(cx: &Context) -> Markup {
+fn permissions_card(cx: &Context) -> Html {
     let content = html! {
         p.pad.soft {
             @if let Some(role) = cx.caller.role() {
@@ -72,7 +72,7 @@ fn permissions_card(cx: &Context) -> Markup {
     ui::card("What you may do", "", content)
 }
 
-fn password_card(cx: &Context, name: &str, error: Option<&ApiError>) -> Markup {
+fn password_card(cx: &Context, name: &str, error: Option<&ApiError>) -> Html {
     let form = Form::new(&cx.form, error);
     let fields = html! {
         // Password managers need the name to find their entry.

@@ -13,7 +13,7 @@ use flotilla_api::clock::wall_ms;
 use flotilla_api::{ApiError, Code, Verb};
 use flotilla_model::RecordKind::{Admin, ApiKey, Role};
 use flotilla_model::{Name, Token, TokenKind};
-use maud::Markup;
+use maud::Html;
 
 use crate::context::Context;
 use crate::route::Route;
@@ -74,6 +74,6 @@ async fn logins_and_keys(cx: &Context, admin: &Name) -> Result<(usize, usize), A
 }
 
 /// Renders a form that posts to the current address.
-fn form_card(cx: &Context, form: &ui::Form<'_>, fields: Markup, button: &str) -> Markup {
+fn form_card(cx: &Context, form: &ui::Form<'_>, fields: Html, button: &str) -> Html {
     cx.form_card(form, fields, button, list_url())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::service::AppliedChange;
 use flotilla_api::{ApiError, Verb};
 use flotilla_proto::admin::v1::Authority;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::confirm::Question;
 use crate::context::Context;
@@ -29,7 +29,7 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-pub fn link(cx: &Context) -> Markup {
+pub fn link(cx: &Context) -> Html {
     html! { @if cx.may(Verb::ListAuthorities) { a.button href=(ui::url(PAGE, &[])) { (TITLE) } } }
 }
 
@@ -93,7 +93,7 @@ async fn page(cx: &Context, error: Option<&ApiError>) -> Outcome {
     Ok(Page::new(TITLE, content).with_error(error).into())
 }
 
-fn list(cx: &Context, authorities: &[Authority]) -> Markup {
+fn list(cx: &Context, authorities: &[Authority]) -> Html {
     if authorities.is_empty() {
         return ui::empty(Icon::Key, "No authority", "No certificate is accepted.", "");
     }
@@ -115,8 +115,8 @@ fn list(cx: &Context, authorities: &[Authority]) -> Markup {
     }
 }
 
-fn forms(cx: &Context, form: &Form<'_>, authorities: &[Authority]) -> Markup {
-    let card = |title: &str, path: &str, button: &str, fields: Markup| {
+fn forms(cx: &Context, form: &Form<'_>, authorities: &[Authority]) -> Html {
+    let card = |title: &str, path: &str, button: &str, fields: Html| {
         let submit = html! { (cx.form_tokens()) div { (cx.submit("main", button)) } };
         ui::card(title, "", html! { form.form.pad method="post" action=(ui::url(path, &[])) { (fields) (submit) } })
     };

@@ -12,7 +12,7 @@ use flotilla_api::service::activity::automations::TestRequest;
 use flotilla_api::service::request::rows::PageRequest;
 use flotilla_api::{ApiError, Verb};
 use flotilla_proto::admin::v1::{Automation, AutomationOutcome, AutomationStatus, AutomationTrial, ExpectedFile};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::confirm::Question;
 use crate::context::Context;
@@ -82,7 +82,7 @@ async fn list(cx: Arc<Context>) -> Outcome {
     Ok(Page::new("Automations", content).into())
 }
 
-fn state(one: &Automation) -> Markup {
+fn state(one: &Automation) -> Html {
     let status = one.status.clone().unwrap_or_default();
     let waiting = status.owed.saturating_sub(status.owed_mails);
 
@@ -100,7 +100,7 @@ fn state(one: &Automation) -> Markup {
 }
 
 /// Renders up to `most` of today's expected files, if there are any.
-pub async fn expected_card(cx: &Context, most: usize) -> Option<Markup> {
+pub async fn expected_card(cx: &Context, most: usize) -> Option<Html> {
     let (_, files) = cx.service.expected_files(&cx.caller).await.ok().filter(|(_, files)| !files.is_empty())?;
     let row = |file: &ExpectedFile| {
         let tone = match file.state.as_str() {
@@ -164,7 +164,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
 }
 
 /// Lists the oldest waiting jobs, if there are any.
-fn waiting_card(cx: &Context, waiting: &[AutomationOutcome]) -> Markup {
+fn waiting_card(cx: &Context, waiting: &[AutomationOutcome]) -> Html {
     if waiting.is_empty() {
         return html! {};
     }
@@ -180,7 +180,7 @@ fn waiting_card(cx: &Context, waiting: &[AutomationOutcome]) -> Markup {
 }
 
 /// Lists the stuck and the given-up jobs, if there are any.
-fn failures_card(cx: &Context, name: &str, status: &AutomationStatus) -> Markup {
+fn failures_card(cx: &Context, name: &str, status: &AutomationStatus) -> Html {
     if status.stuck + status.given_up == 0 {
         return html! {};
     }
@@ -207,7 +207,7 @@ fn failures_card(cx: &Context, name: &str, status: &AutomationStatus) -> Markup 
     ui::card("Failures", buttons, ui::table("Failures", &columns, rows))
 }
 
-async fn test(cx: &Context, name: &str) -> Markup {
+async fn test(cx: &Context, name: &str) -> Html {
     let tried = async {
         let request = TestRequest { event: cx.visit.query.number("event")?.unwrap_or(0), ..TestRequest::default() };
         cx.service.test_automation(&cx.caller, name, request).await
@@ -218,7 +218,7 @@ async fn test(cx: &Context, name: &str) -> Markup {
     }
 }
 
-fn why_card(cx: &Context, name: &str) -> Markup {
+fn why_card(cx: &Context, name: &str) -> Html {
     let form = ui::Form::new(&cx.visit.query, None);
     let content = html! {
         form.form.pad method="get" action=(ui::url("/automation", &[])) {
@@ -230,7 +230,7 @@ fn why_card(cx: &Context, name: &str) -> Markup {
     ui::card("Why did an event not fire?", "", content)
 }
 
-fn trial(cx: &Context, trial: &AutomationTrial) -> Markup {
+fn trial(cx: &Context, trial: &AutomationTrial) -> Html {
     html! {
         p { b { (ui::text(ui::sentence(&trial.summary))) } }
         @for gap in &trial.gaps { p { "Not known: " (ui::text(gap)) "." } }
@@ -239,7 +239,7 @@ fn trial(cx: &Context, trial: &AutomationTrial) -> Markup {
     }
 }
 
-fn outcomes<'a>(cx: &Context, all: impl Iterator<Item = &'a AutomationOutcome>) -> Markup {
+fn outcomes<'a>(cx: &Context, all: impl Iterator<Item = &'a AutomationOutcome>) -> Html {
     let rows = html! { @for one in all.take(MAX_OUTCOMES) {
         tr {
             td { (ui::time(one.timestamp)) } td { (one.outcome.replace('_', " ")) }

@@ -10,7 +10,7 @@ mod uploads;
 use std::sync::Arc;
 
 use flotilla_api::{ApiError, Code, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
@@ -21,7 +21,7 @@ use crate::ui;
 const ROWS: usize = 20;
 
 /// The content of a card.
-type Content = Result<Markup, ApiError>;
+type Content = Result<Html, ApiError>;
 
 pub fn routes() -> Vec<Route> {
     vec![
@@ -59,7 +59,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     };
     let content = html! {
         (ui::heading("Background", "Work that the cluster does by itself, and what it waits for.", start))
-        @match (main.0.is_empty(), side.0.is_empty()) {
+        @match (ui::is_blank(&main), ui::is_blank(&side)) {
             (true, true) => { p { "Your permissions cover no background work." } },
             (false, false) => { div.split { div.stack { (main) } div.stack { (side) } } },
             _ => { (main) (side) },
@@ -69,7 +69,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
 }
 
 /// Renders a live card, or nothing if the caller may not see its content. `id` is also its anchor.
-fn card(cx: &Context, id: &'static str, title: &str, corner: Markup, content: Content) -> Markup {
+fn card(cx: &Context, id: &'static str, title: &str, corner: Html, content: Content) -> Html {
     let content = match content {
         Err(error) if error.code == Code::Forbidden => return html! {},
         content => content.unwrap_or_else(|error| ui::unavailable(&error)),
@@ -78,7 +78,7 @@ fn card(cx: &Context, id: &'static str, title: &str, corner: Markup, content: Co
 }
 
 /// Renders the links to the first and the next page of a list whose position is in the query parameter `cursor`.
-fn pager(cx: &Context, cursor: &str, next: Option<String>) -> Markup {
+fn pager(cx: &Context, cursor: &str, next: Option<String>) -> Html {
     let is_first = cx.query(cursor).is_empty();
     html! {
         @if !is_first || next.is_some() {
@@ -91,11 +91,11 @@ fn pager(cx: &Context, cursor: &str, next: Option<String>) -> Markup {
 }
 
 /// Renders a footer if a list has more than `shown` rows. `command` lists more.
-fn cut_note(shown: usize, length: usize, command: &str) -> Markup {
+fn cut_note(shown: usize, length: usize, command: &str) -> Html {
     html! { @if length > shown { footer.small { "Only " (shown) " are shown. See " code { (command) } "." } } }
 }
 
 /// Renders a button's label, with its object for screen readers.
-fn label(verb: &str, object: impl std::fmt::Display) -> Markup {
+fn label(verb: &str, object: impl std::fmt::Display) -> Html {
     html! { (verb) span.unseen { " " (ui::text(object)) } }
 }

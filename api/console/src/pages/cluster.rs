@@ -9,7 +9,7 @@ mod storages;
 use std::sync::Arc;
 
 use flotilla_api::Verb;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub use self::status::Status;
 use crate::context::Context;
@@ -48,7 +48,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new("Cluster", content).into())
 }
 
-fn log_card(Status { view, .. }: &Status) -> Markup {
+fn log_card(Status { view, .. }: &Status) -> Html {
     let facts = html! {
         dl.facts.pad {
             dt { "Cluster id" } dd { (ui::code(&view.cluster_id)) }
@@ -61,7 +61,7 @@ fn log_card(Status { view, .. }: &Status) -> Markup {
 }
 
 /// Renders the steps of "Recover from a lost quorum" in `docs/cluster.md`.
-fn lost_quorum_help() -> Markup {
+fn lost_quorum_help() -> Html {
     html! {
         section #lost .card {
             header { h2 { "If the other nodes are lost" } }

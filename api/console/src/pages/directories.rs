@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_api::Verb;
 use flotilla_api::sources::directories::DirectoryLogins;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::reply::{Notice, Outcome, Page};
@@ -51,7 +51,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new("Directories", content).into())
 }
 
-fn state(word: &str) -> Markup {
+fn state(word: &str) -> Html {
     match word {
         "ok" => ui::pill(Tone::Good, "Answers"),
         "unused" => ui::pill(Tone::Soft, "Not asked yet"),
@@ -60,7 +60,7 @@ fn state(word: &str) -> Markup {
     }
 }
 
-fn edited_row(cx: &Context, username: &str, fields: &[String]) -> Markup {
+fn edited_row(cx: &Context, username: &str, fields: &[String]) -> Html {
     let label = html! { "Hand back" span.unseen { " " (ui::text(username)) } };
     let button = cx.post_button("/directories/reset", &[("user", username)], "slim", label);
     html! {

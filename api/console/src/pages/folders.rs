@@ -10,7 +10,7 @@ use flotilla_api::Verb;
 use flotilla_api::access::RecordAction::{Create, Delete, Get, List, Update};
 use flotilla_api::service::callers::visibility::sees_record;
 use flotilla_model::{Folder, FolderSpec, Group, GroupSpec, Mount, Name, RecordKind, Referrer, State};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::usage::Usage;
 use super::records::{self, PAGE_SIZE};
@@ -69,7 +69,7 @@ fn count_mounters(cx: &Context, state: &State, folder: &Name) -> String {
     format!("{users}, {}", ui::plural(groups(cx, state, folder).len(), "group"))
 }
 
-fn mounts(cx: &Context, state: &State, folder: &Name) -> Markup {
+fn mounts(cx: &Context, state: &State, folder: &Name) -> Html {
     let after = cx.query("after");
     let users = Vec::from_iter(records::users(cx, state, KIND, folder, after).take(PAGE_SIZE + 1));
     let groups = if after.is_empty() { groups(cx, state, folder) } else { Vec::new() };
@@ -94,7 +94,7 @@ fn mounts(cx: &Context, state: &State, folder: &Name) -> Markup {
     ui::card("Mounted by", html! { small { (count_mounters(cx, state, folder)) } }, content)
 }
 
-fn mount_rows(owner: &Markup, folder: &Name, mounts: &[Mount]) -> Markup {
+fn mount_rows(owner: &Html, folder: &Name, mounts: &[Mount]) -> Html {
     html! { @for mount in mounts.iter().filter(|mount| mount.folder == *folder) { tr {
         th scope="row" { (owner) }
         td { (ui::code(&mount.virtual_path)) }
@@ -103,12 +103,12 @@ fn mount_rows(owner: &Markup, folder: &Name, mounts: &[Mount]) -> Markup {
     } } }
 }
 
-fn path(cx: &Context, folder: &FolderSpec) -> Markup {
+fn path(cx: &Context, folder: &FolderSpec) -> Html {
     let path = folder.location().map_or_else(|| folder.mapped_path.clone(), |place| cx.service.home_dir(&place));
     html! { @if path.is_empty() { span.soft { "None" } } @else { (ui::code(path)) } }
 }
 
-fn place(cx: &Context, state: &State, folder: &Folder) -> Markup {
+fn place(cx: &Context, state: &State, folder: &Folder) -> Html {
     let spec = &folder.spec;
     let content = html! {
         dl.facts.pad {

@@ -14,7 +14,7 @@ use flotilla_api::service::records::groups::as_user;
 use flotilla_api::service::records::preview::flaws_of_group;
 use flotilla_api::service::records::user_search::UserState;
 use flotilla_model::{Group, GroupSpec, RecordKind, State, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::admins::parse_name;
 use super::in_force::InForce;
@@ -44,12 +44,12 @@ pub fn routes() -> Vec<Route> {
 }
 
 /// Renders the group's state, if not all members have its settings.
-pub fn pending(state: &State, group: &Group) -> Option<Markup> {
+pub fn pending(state: &State, group: &Group) -> Option<Html> {
     let word = state.group_update(&group.name).map(|_| "Updating").or(group.spec.is_dormant().then_some("Dormant"));
     word.map(|word| ui::pill(Tone::Warn, word))
 }
 
-fn state_pill(state: &State, group: &Group) -> Markup {
+fn state_pill(state: &State, group: &Group) -> Html {
     let (tone, word) = if group.spec.has_settings() { (Tone::Good, "Active") } else { (Tone::Soft, "No settings") };
     pending(state, group).unwrap_or_else(|| ui::pill(tone, word))
 }
@@ -68,7 +68,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new(group.name.as_str(), content).into())
 }
 
-async fn changes(cx: &Context, name: &str) -> Markup {
+async fn changes(cx: &Context, name: &str) -> Html {
     const MAX_CHANGES: usize = 5;
     if !cx.may(Verb::ReadEvents) || cx.caller.role().is_some() {
         return html! {};
@@ -78,7 +78,7 @@ async fn changes(cx: &Context, name: &str) -> Markup {
     ui::card("Changes", html! { a href=(ui::url("/history", &[("group", name)])) { "History" } }, timeline.await)
 }
 
-fn state_notice(cx: &Context, state: &State, group: &Group) -> Markup {
+fn state_notice(cx: &Context, state: &State, group: &Group) -> Html {
     let revision = group.revision.to_string();
     let fields = [("name", group.name.as_str()), ("revision", &revision)];
     let dormant = html! {
@@ -95,7 +95,7 @@ fn state_notice(cx: &Context, state: &State, group: &Group) -> Markup {
     }
 }
 
-fn members(cx: &Context, state: &State, group: &Group) -> Markup {
+fn members(cx: &Context, state: &State, group: &Group) -> Html {
     let users = Vec::from_iter(records::users(cx, state, KIND, &group.name, cx.query("after")).take(PAGE_SIZE + 1));
     let columns = [("Name", ""), ("Kind", ""), ("State", ""), ("Home", "wide"), ("", "n")];
     let columns = if cx.may(Verb::GetUser) { &columns[..] } else { &columns[..2] };
@@ -108,7 +108,7 @@ fn members(cx: &Context, state: &State, group: &Group) -> Markup {
     ui::card("Members", html! { small { (records::count_users(cx, state, KIND, &group.name, "user")) } }, content)
 }
 
-fn member(cx: &Context, state: &State, group: &Group, user: &User) -> Markup {
+fn member(cx: &Context, state: &State, group: &Group, user: &User) -> Html {
     html! { tr {
         th scope="row" { (cx.user_link(user.username.as_str())) }
         td { @for one in user.groups.iter().filter(|one| one.group == group.name) { (membership(one.membership)) } }
@@ -123,7 +123,7 @@ fn member(cx: &Context, state: &State, group: &Group, user: &User) -> Markup {
     } }
 }
 
-fn settings(cx: &Context, group: &GroupSpec) -> Markup {
+fn settings(cx: &Context, group: &GroupSpec) -> Html {
     let (values, days) = (InForce::of_group(cx, as_user(group)), group.settings.expires_in);
     let home = group.home.as_ref().map_or_else(|| group.settings.home_dir.clone(), |home| cx.service.home_dir(home));
     let limits = html! {

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use flotilla_api::human::date;
 use flotilla_api::service::activity::events::{EventSearch, kinds};
 use flotilla_api::{ApiError, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub use self::change_back::before_and_after;
 use self::entry::Entry;
@@ -63,7 +63,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(page(&cx, "What happened, newest first.", search_fields, results(&cx).await))
 }
 
-async fn results(cx: &Context) -> Result<Markup, ApiError> {
+async fn results(cx: &Context) -> Result<Html, ApiError> {
     let before = cx.visit.query.number("before")?.unwrap_or(0);
     let found = Query { before, ..Query::new(parse_search(cx)?, cx.query("kind"), PAGE_EVENTS) }.run(cx).await?;
     let buttons = html! {
@@ -112,7 +112,7 @@ fn parse_search(cx: &Context) -> Result<EventSearch, ApiError> {
     })
 }
 
-fn search_fields(form: &Form<'_>) -> Markup {
+fn search_fields(form: &Form<'_>) -> Html {
     let kinds = Vec::from_iter(KIND_GROUPS.into_iter().chain(kinds().map(|kind| (kind, kind))));
     html! {
         (form.field("user", "User").text())
@@ -127,7 +127,7 @@ fn search_fields(form: &Form<'_>) -> Markup {
     }
 }
 
-fn page(cx: &Context, subtitle: &str, fields: fn(&Form<'_>) -> Markup, result: Result<Markup, ApiError>) -> Reply {
+fn page(cx: &Context, subtitle: &str, fields: fn(&Form<'_>) -> Html, result: Result<Html, ApiError>) -> Reply {
     let error = result.as_ref().err();
     let content = html! {
         (heading(cx, subtitle))
@@ -137,13 +137,13 @@ fn page(cx: &Context, subtitle: &str, fields: fn(&Form<'_>) -> Markup, result: R
     Page::new("History", content).with_error(error).into()
 }
 
-fn heading(cx: &Context, subtitle: &str) -> Markup {
+fn heading(cx: &Context, subtitle: &str) -> Html {
     let views = VIEWS.map(|(label, path)| (label, ui::url(path, &[("user", cx.query("user"))]), path == cx.path));
     ui::heading("History", subtitle, ui::tabs("Views of the history", views))
 }
 
 /// Renders a form that writes its fields into the page's address.
-pub fn filter_form(cx: &Context, fields: fn(&Form<'_>) -> Markup, error: Option<&ApiError>) -> Markup {
+pub fn filter_form(cx: &Context, fields: fn(&Form<'_>) -> Html, error: Option<&ApiError>) -> Html {
     let form = Form::new(&cx.visit.query, error);
     html! {
         form.card.criteria method="get" action=(ui::url(cx.path, &[])) {
@@ -158,7 +158,7 @@ pub fn filter_form(cx: &Context, fields: fn(&Form<'_>) -> Markup, error: Option<
 }
 
 /// Renders the newest matching events as the content of a card.
-pub async fn timeline(cx: &Context, search: EventSearch, limit: usize) -> Markup {
+pub async fn timeline(cx: &Context, search: EventSearch, limit: usize) -> Html {
     match Query::new(search, "", limit).run(cx).await {
         Ok(found) => Timeline::of(cx, found, true).render(""),
         Err(error) => ui::unavailable(&error),
@@ -166,9 +166,9 @@ pub async fn timeline(cx: &Context, search: EventSearch, limit: usize) -> Markup
 }
 
 /// Renders the card with the admins' latest changes, if the caller may read them.
-pub async fn latest_changes(cx: &Context) -> Markup {
+pub async fn latest_changes(cx: &Context) -> Html {
     if !cx.may(Verb::ReadEvents) {
-        return Markup::default();
+        return Html::default();
     }
     let content = match Query::new(EventSearch::default(), "changes", LATEST_CHANGES).run(cx).await {
         Ok(found) if found.page.events.is_empty() => found.coverage.nothing_found("No changes yet"),

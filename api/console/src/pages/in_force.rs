@@ -9,7 +9,7 @@ use flotilla_api::human::examples::example_of_patterns;
 use flotilla_api::human::rules::display_access_times;
 use flotilla_model::merge::Inherited;
 use flotilla_model::{FilePatterns, LoginMethods, Name, RecordKind, Retention, State, User, UserSpec};
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use serde_json::Value;
 
 use super::records;
@@ -49,17 +49,17 @@ impl<'a> InForce<'a> {
     }
 
     /// Names the groups that give a field, or only its entry `key`.
-    pub fn origin(&self, field: &str, key: Option<&str>) -> Markup {
+    pub fn origin(&self, field: &str, key: Option<&str>) -> Html {
         html! { @for group in self.groups(field, key) {
             " " span.origin { "from " (records::link(self.cx, RecordKind::Group, group)) }
         } }
     }
 
-    fn fact(&self, label: &str, field: &str, value: impl Render) -> Markup {
+    fn fact(&self, label: &str, field: &str, value: impl ToHtml) -> Html {
         html! { dt { (label) } dd { (value) (self.origin(field, None)) } }
     }
 
-    fn list(&self, field: &str, items: &[String]) -> Markup {
+    fn list(&self, field: &str, items: &[String]) -> Html {
         html! {
             @for item in items.iter().take(MAX_ITEMS) { p { (ui::code(item)) (self.origin(field, Some(item))) } }
             (rest(items.len()))
@@ -67,7 +67,7 @@ impl<'a> InForce<'a> {
     }
 
     /// Renders entries for a `dl.facts`, as [`Self::limits`] does.
-    pub fn login_rules(&self) -> Markup {
+    pub fn login_rules(&self) -> Html {
         let UserSpec { filters, rules, .. } = &self.spec;
         let (methods, protocols) = (&filters.denied_login_methods, &filters.denied_protocols);
         let times = display_access_times(&rules.access_times).join(", ").replace('=', " ");
@@ -112,7 +112,7 @@ impl<'a> InForce<'a> {
         }
     }
 
-    pub fn limits(&self) -> Markup {
+    pub fn limits(&self) -> Html {
         let (spec, rules, quota) = (&self.spec, &self.spec.rules, self.spec.rules.transfer_quota);
         let figure = |label, field, limit, unit| {
             let is_shown = !self.has_figures || !self.groups(field, None).is_empty();
@@ -142,7 +142,7 @@ impl<'a> InForce<'a> {
     }
 
     /// Renders the mounts as the content of a card, if there are any.
-    pub fn mounts(&self) -> Option<Markup> {
+    pub fn mounts(&self) -> Option<Html> {
         let mounts = &self.spec.rules.mounts;
         (!mounts.is_empty()).then(|| {
             html! { ul.list { @for mount in mounts {
@@ -157,7 +157,7 @@ impl<'a> InForce<'a> {
     }
 
     /// Renders the patterns and the retention rules as the content of a card, if there are any.
-    pub fn file_rules(&self) -> Option<Markup> {
+    pub fn file_rules(&self) -> Option<Html> {
         let rules = &self.spec.rules;
         (!rules.file_patterns.is_empty() || !rules.retention.is_empty()).then(|| {
             html! { ul.list {
@@ -167,7 +167,7 @@ impl<'a> InForce<'a> {
         })
     }
 
-    fn at_path(&self, field: &str, path: &str, text: Markup) -> Markup {
+    fn at_path(&self, field: &str, path: &str, text: Html) -> Html {
         html! { li { div { (ui::code(path)) (self.origin(field, Some(path))) " " small { (text) } } } }
     }
 }
@@ -181,7 +181,7 @@ enum Unit {
 }
 
 impl Unit {
-    fn up_to(self, limit: u64) -> Markup {
+    fn up_to(self, limit: u64) -> Html {
         html! { "Up to " @match self {
             Unit::Count => (ui::count(limit)),
             Unit::Bytes(period) => { (ui::bytes(limit)) (period) }
@@ -197,7 +197,7 @@ fn entry_key(json: &str) -> Option<String> {
     text.map(str::to_owned).or_else(|| entry.as_object()?.keys().next().cloned())
 }
 
-fn patterns(rule: &FilePatterns) -> Markup {
+fn patterns(rule: &FilePatterns) -> Html {
     html! {
         @if !rule.allowed.is_empty() { "Allows " (ui::code(rule.allowed.join(", "))) ". " }
         @if !rule.denied.is_empty() { "Denies " (ui::code(rule.denied.join(", "))) ". " }
@@ -206,7 +206,7 @@ fn patterns(rule: &FilePatterns) -> Markup {
     }
 }
 
-fn retention(rule: &Retention) -> Markup {
+fn retention(rule: &Retention) -> Html {
     let age =
         if rule.hours.is_multiple_of(24) { ui::plural(rule.hours / 24, "day") } else { ui::plural(rule.hours, "hour") };
     html! {
@@ -216,6 +216,6 @@ fn retention(rule: &Retention) -> Markup {
 }
 
 /// Says how many of `count` items are not shown.
-pub fn rest(count: usize) -> Markup {
+pub fn rest(count: usize) -> Html {
     html! { @if count > MAX_ITEMS { small { "And " (ui::count(count - MAX_ITEMS)) " more" } } }
 }

@@ -15,7 +15,7 @@ use flotilla_api::{ApiError, Verb};
 use flotilla_auth::name::find_login_user;
 use flotilla_cluster::login_monitor::{FTP_CLIENT, RefusedLogin};
 use flotilla_model::{NodeId, State};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub use self::causes::{address_button, cause, form_of, remedy_button};
 use super::history;
@@ -76,9 +76,9 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new("Logins", content).with_error(error).into())
 }
 
-async fn refusals(cx: &Context) -> Result<Markup, ApiError> {
+async fn refusals(cx: &Context) -> Result<Html, ApiError> {
     if !cx.may(Verb::ListRefusedLogins) {
-        return Ok(Markup::default());
+        return Ok(Html::default());
     }
     let [username, address] = ["user", "address"].map(|name| cx.query(name).trim().to_owned());
     let is_filtered = !username.is_empty() || !address.is_empty();
@@ -123,11 +123,11 @@ fn group(state: &State, rows: Vec<(NodeId, RefusedLogin)>) -> Vec<Group> {
     groups
 }
 
-fn list(cx: &Context, groups: &[Group]) -> Markup {
+fn list(cx: &Context, groups: &[Group]) -> Html {
     html! { ul.list.refusals { @for group in groups.iter().take(MAX_ROWS) { (item(cx, group)) } } }
 }
 
-fn item(cx: &Context, Group { newest, times, addresses, last_login }: &Group) -> Markup {
+fn item(cx: &Context, Group { newest, times, addresses, last_login }: &Group) -> Html {
     let (name, cause, is_user) = (&newest.username, cause(&newest.cause), last_login.is_some());
     let is_over = cx.may(Verb::GetUser) && *last_login > Some(newest.at);
     html! {
@@ -153,7 +153,7 @@ fn item(cx: &Context, Group { newest, times, addresses, last_login }: &Group) ->
 }
 
 /// Renders the address, method, protocol and client of a refused login.
-pub fn origin(login: &RefusedLogin) -> Markup {
+pub fn origin(login: &RefusedLogin) -> Html {
     let client = login.client.strip_prefix(FTP_CLIENT).unwrap_or(login.client.trim_start_matches("SSH-2.0-"));
     html! {
         "From " (ui::code(login.address)) (history::method(&login.method)) " over " (login.protocol())
@@ -162,19 +162,19 @@ pub fn origin(login: &RefusedLogin) -> Markup {
 }
 
 /// Renders a sentence that names the nodes whose `rows` are missing, if there are any.
-pub fn silent_nodes(cx: &Context, nodes: &[NodeId], rows: &str) -> Option<Markup> {
+pub fn silent_nodes(cx: &Context, nodes: &[NodeId], rows: &str) -> Option<Html> {
     let names = Vec::from_iter(nodes.iter().map(|node| cx.service.node_name(*node))).join(", ");
     (!nodes.is_empty()).then(|| html! { "No answer from " (ui::text(names)) ", so " (rows) " may be missing." })
 }
 
 /// Renders an empty list. It gets the title `proven` only if all nodes answered.
-fn nothing(proven: &str, silent: &[NodeId]) -> Markup {
+fn nothing(proven: &str, silent: &[NodeId]) -> Html {
     let (icon, title) =
         if silent.is_empty() { (Icon::Ok, proven) } else { (Icon::Warn, "None on the nodes that answer") };
     ui::empty(icon, title, "", "")
 }
 
-fn footer(cx: &Context, rows: usize, silent: &[NodeId], note: &str) -> Markup {
+fn footer(cx: &Context, rows: usize, silent: &[NodeId], note: &str) -> Html {
     html! {
         footer.small {
             @if let Some(warning) = silent_nodes(cx, silent, "entries") { p.warn { (Icon::Warn) " " (warning) } }

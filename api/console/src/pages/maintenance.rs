@@ -11,7 +11,7 @@ use flotilla_api::human::date;
 use flotilla_api::service::request::download::Download;
 use flotilla_api::sources::dumps::Dumps;
 use flotilla_api::{ApiError, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::reply::{Outcome, Page, Reply};
@@ -65,7 +65,7 @@ fn page(cx: &Context, error: Option<&ApiError>) -> Reply {
     Page::new("Maintenance", content).with_error(error).into()
 }
 
-fn backup_card(cx: &Context, form: &Form<'_>) -> Markup {
+fn backup_card(cx: &Context, form: &Form<'_>) -> Html {
     let hint = html! {
         "64 hexadecimal digits, as from " code { "openssl rand -hex 32" } ". The node does not store it. "
         "Without a key, anyone with the file can read the password hashes."
@@ -84,7 +84,7 @@ fn backup_card(cx: &Context, form: &Form<'_>) -> Markup {
     ui::card("Save a backup", "", content)
 }
 
-fn restore_card() -> Markup {
+fn restore_card() -> Html {
     let content = html! {
         div.form.pad {
             p {
@@ -98,7 +98,7 @@ fn restore_card() -> Markup {
     ui::card("Restore a backup", "", content)
 }
 
-fn dump_card(cx: &Context) -> Markup {
+fn dump_card(cx: &Context) -> Html {
     let content = html! {
         form.form.pad method="post" action=(ui::url(DUMP, &[])) data-download {
             p { "A dump is SFTPGo's JSON file of users, admins, roles, groups and folders." }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer, RefusedUser, Traffic};
 use flotilla_api::{ApiError, Code, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::cluster::Status;
 use super::history;
@@ -22,7 +22,7 @@ use crate::ui::{self, Icon};
 const MAX_EXPECTED: usize = 5;
 
 /// A card and the id of its live part. It is `None` if the caller may not see it.
-type Card = (&'static str, Option<Markup>);
+type Card = (&'static str, Option<Html>);
 
 /// What several cards are drawn from.
 struct Facts {
@@ -81,7 +81,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
 }
 
 /// Draws a card from the result of a call: nothing if the call is forbidden, and the error if it failed.
-fn card_of<T>(title: &str, result: &Result<T, ApiError>, draw: impl FnOnce(&T) -> Markup) -> Option<Markup> {
+fn card_of<T>(title: &str, result: &Result<T, ApiError>, draw: impl FnOnce(&T) -> Html) -> Option<Html> {
     match result {
         Ok(found) => Some(draw(found)),
         Err(error) if error.code == Code::Forbidden => None,
@@ -90,7 +90,7 @@ fn card_of<T>(title: &str, result: &Result<T, ApiError>, draw: impl FnOnce(&T) -
 }
 
 /// Lays the cards out in pairs. A card without a partner takes the whole width.
-fn grid(cx: &Context, wide: [Card; 3], narrow: [Card; 3]) -> Markup {
+fn grid(cx: &Context, wide: [Card; 3], narrow: [Card; 3]) -> Html {
     let live = |(id, card): Card| Some(cx.live(id, card?));
     let [wide, narrow] = [wide, narrow].map(|cards| Vec::from_iter(cards.into_iter().filter_map(live)));
     html! {
@@ -99,7 +99,7 @@ fn grid(cx: &Context, wide: [Card; 3], narrow: [Card; 3]) -> Markup {
     }
 }
 
-fn verdict(cx: &Context, facts: &Facts) -> Markup {
+fn verdict(cx: &Context, facts: &Facts) -> Html {
     match &facts.status {
         Ok(status) => status.verdict(),
         Err(_) => html! {
@@ -114,7 +114,7 @@ fn verdict(cx: &Context, facts: &Facts) -> Markup {
     }
 }
 
-fn buttons(cx: &Context) -> Markup {
+fn buttons(cx: &Context) -> Html {
     html! {
         @if cx.may(Verb::SaveBackup) { a.button href=(ui::url("/maintenance", &[])) { (Icon::Box) "Save a backup" } }
         @if cx.may(Verb::CreateUser) { a.button.main href=(ui::url("/user/new", &[])) { (Icon::Plus) "New user" } }

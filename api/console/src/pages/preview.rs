@@ -4,7 +4,7 @@ use flotilla_api::human::examples::example_of_setting;
 use flotilla_api::human::settings::label;
 use flotilla_api::service::records::preview::Preview;
 use flotilla_api::{ApiError, Code};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::ui::{self, Tone};
 
@@ -20,7 +20,7 @@ pub fn if_current(preview: Result<Preview, ApiError>) -> Result<Option<Preview>,
 }
 
 /// Renders a preview. `place` is what may be left behind: a home, or a folder's place.
-pub fn render(preview: &Preview, place: &str) -> Markup {
+pub fn render(preview: &Preview, place: &str) -> Html {
     let ending = preview.ending_sessions.len();
     html! {
         @for warning in &preview.warnings { (ui::notice(Tone::Warn, ui::text(ui::warning(warning)), "")) }
@@ -40,7 +40,7 @@ pub fn render(preview: &Preview, place: &str) -> Markup {
     }
 }
 
-fn changes(Preview { changes, .. }: &Preview) -> Markup {
+fn changes(Preview { changes, .. }: &Preview) -> Html {
     let counts_members = changes.iter().any(|change| change.members > 0);
     let columns = [("In force", ""), ("Before", ""), ("After", ""), ("Members", "n")];
     let rows = html! { @for change in changes.iter().take(MAX_CHANGES) { tr {
@@ -62,7 +62,7 @@ fn changes(Preview { changes, .. }: &Preview) -> Markup {
 }
 
 /// Renders one side of a change. "None" would be false for an entry of a list that has others.
-fn side(text: &str) -> Markup {
+fn side(text: &str) -> Html {
     if text.is_empty() {
         html! { span.soft { "–" } }
     } else {
@@ -71,7 +71,7 @@ fn side(text: &str) -> Markup {
 }
 
 /// Renders a value for a table of comparisons, with one line for each of its lines.
-pub fn value(text: &str) -> Markup {
+pub fn value(text: &str) -> Html {
     html! {
         @if text.is_empty() { span.soft { "None" } }
         @for line in text.lines() { div { (ui::code(format!("{:.300}", line.replace('\t', " · ")))) } }

@@ -11,7 +11,7 @@ use flotilla_api::service::records::generic::RecordPolicy;
 use flotilla_api::service::records::preview::Preview;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{Name, Record, RecordKind, Referrer, State, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub use self::form::{create, show_edit, show_new, update};
 use super::admins::{is_outdated, parse_name};
@@ -39,7 +39,7 @@ pub trait RecordPages: RecordPolicy {
     const DELETION: &str;
 
     /// Renders the cells that follow the name in the list.
-    fn cells(cx: &Context, state: &State, record: &Record<Self>) -> Markup;
+    fn cells(cx: &Context, state: &State, record: &Record<Self>) -> Html;
     fn settings(cx: &Context, state: &State, record: &Record<Self>) -> Settings;
     /// Parses the form. `stored` gives what the form does not show.
     fn parse(
@@ -50,14 +50,14 @@ pub trait RecordPages: RecordPolicy {
         stored: Option<&Self>,
     ) -> Result<Self, ApiError>;
     /// Renders the form's sections. `name` is the input for a new record's name, or empty.
-    fn sections(form: &SettingsForm<'_>, name: Markup) -> Markup;
+    fn sections(form: &SettingsForm<'_>, name: Html) -> Html;
     fn description(&self) -> &str;
     /// Returns whether the admin must confirm a change.
     fn needs_question(preview: &Preview) -> bool {
         preview.is_risky()
     }
     /// Renders what a change would do.
-    fn consequences(preview: &Preview) -> Markup;
+    fn consequences(preview: &Preview) -> Html;
 }
 
 /// Returns the records that the caller may see and whose name or description has all the words, after the name `after`.
@@ -73,7 +73,7 @@ pub fn find<'a, S: RecordPages>(
         .filter(|row| sees_record(&cx.caller, state, S::KIND, &row.name))
 }
 
-pub fn table<S: RecordPages>(cx: &Context, state: &State, records: &[&Arc<Record<S>>]) -> Markup {
+pub fn table<S: RecordPages>(cx: &Context, state: &State, records: &[&Arc<Record<S>>]) -> Html {
     let rows = html! { @for record in records {
         tr { th scope="row" { (link(cx, S::KIND, &record.name)) } (S::cells(cx, state, record)) }
     } };
@@ -81,7 +81,7 @@ pub fn table<S: RecordPages>(cx: &Context, state: &State, records: &[&Arc<Record
 }
 
 /// Renders suggestions for an input that takes a user's name. `others` come first.
-pub async fn user_suggestions(cx: &Context, id: &str, others: Vec<String>) -> Markup {
+pub async fn user_suggestions(cx: &Context, id: &str, others: Vec<String>) -> Html {
     const MAX_SUGGESTED: usize = 500;
     let users = cx.service.users_after(&cx.caller, None, MAX_SUGGESTED, true).await.map(|(_, users)| users);
     let names = others.into_iter().chain(users.into_iter().flatten().map(|user| user.username.to_string()));
@@ -98,7 +98,7 @@ fn list_url(kind: RecordKind) -> String {
 }
 
 /// Renders a record's name, as a link if the caller may open it.
-pub fn link(cx: &Context, kind: RecordKind, name: &Name) -> Markup {
+pub fn link(cx: &Context, kind: RecordKind, name: &Name) -> Html {
     html! {
         @if cx.may(Verb::Record(Get, kind)) { a.name href=(url(kind, "", name.as_str())) { (ui::text(name)) } }
         @else { b { (ui::text(name)) } }
@@ -126,7 +126,7 @@ pub fn count_users(cx: &Context, state: &State, kind: RecordKind, name: &Name, n
 }
 
 /// Renders the links to other pages of a list. `names` are those of this page, and of the next row if there is one.
-pub fn pager<'a>(cx: &Context, mut names: impl Iterator<Item = &'a str>) -> Markup {
+pub fn pager<'a>(cx: &Context, mut names: impl Iterator<Item = &'a str>) -> Html {
     let (last, is_first) = (names.nth(PAGE_SIZE - 1).filter(|_| names.next().is_some()), cx.query("after").is_empty());
     html! { @if last.is_some() || !is_first { footer.row {
         @if !is_first { a.button.slim href=(cx.url_with(&[("after", "")])) { "First page" } }
@@ -158,7 +158,7 @@ pub async fn list<S: RecordPages>(cx: Arc<Context>) -> Outcome {
 }
 
 /// Renders the heading of a record's page.
-pub fn heading<S: RecordPages>(cx: &Context, record: &Record<S>, pill: Markup, description: &str) -> Markup {
+pub fn heading<S: RecordPages>(cx: &Context, record: &Record<S>, pill: Html, description: &str) -> Html {
     let (name, revision) = (record.name.as_str(), record.revision.to_string());
     let delete = format!("/{}/delete", S::KIND.word());
     html! { div.head {

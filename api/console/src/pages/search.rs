@@ -10,7 +10,7 @@ use flotilla_api::service::activity::events::EventSearch;
 use flotilla_api::service::records::user_search::{UserQuery, quote};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{FolderSpec, GroupSpec};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::records::{self, RecordPages};
 use super::users::table::Listing;
@@ -38,18 +38,18 @@ async fn show(cx: Arc<Context>) -> Outcome {
     } else {
         results(&cx, text).await
     };
-    if cards.0.is_empty() {
+    if ui::is_blank(&cards) {
         cards = hint("Your permissions do not cover this kind of search.");
     }
     Ok(Page::new("Search", html! { (ui::heading("Search", ui::text(text), "")) (cards) }).into())
 }
 
-fn hint(text: &str) -> Markup {
+fn hint(text: &str) -> Html {
     ui::card("Results", "", ui::empty(Icon::Find, "Nothing was searched", text, ""))
 }
 
 /// Renders the cards that fit the text and the caller's permissions.
-async fn results(cx: &Context, text: &str) -> Markup {
+async fn results(cx: &Context, text: &str) -> Html {
     let find = async |filter: &str| {
         Listing::find(cx, &UserQuery { filter: filter.to_owned(), limit: MAX_ROWS, ..UserQuery::default() }).await
     };
@@ -80,14 +80,14 @@ async fn results(cx: &Context, text: &str) -> Markup {
 }
 
 /// Renders the matching groups or folders, if there are any.
-async fn records_card<S: RecordPages>(cx: &Context, text: &str) -> Markup {
+async fn records_card<S: RecordPages>(cx: &Context, text: &str) -> Html {
     let Ok((state, _)) = cx.service.records_after::<S>(&cx.caller, None, 0, true).await else { return html! {} };
     let found = Vec::from_iter(records::find::<S>(cx, &state, text, "").take(MAX_ROWS));
     let link = html! { a href=(ui::url(&format!("/{}s", S::KIND.word()), &[("q", text)])) { "Open in " (S::TITLE) } };
     html! { @if !found.is_empty() { (ui::card(S::TITLE, link, records::table(cx, &state, &found))) } }
 }
 
-fn users_card(cx: &Context, text: &str, listing: &Result<Listing, ApiError>) -> Markup {
+fn users_card(cx: &Context, text: &str, listing: &Result<Listing, ApiError>) -> Html {
     let listing = match listing {
         Ok(listing) => listing,
         Err(error) => return ui::card("Users", "", ui::unavailable(error)),
@@ -110,7 +110,7 @@ fn users_card(cx: &Context, text: &str, listing: &Result<Listing, ApiError>) -> 
     }
 }
 
-async fn files_card(cx: &Context, text: &str) -> Markup {
+async fn files_card(cx: &Context, text: &str) -> Html {
     let search = EventSearch { name_part: text.to_owned(), ..EventSearch::default() };
     let link = html! { a href=(ui::url("/history", &[("name", text)])) { "Open in History" } };
     ui::card("Files", link, history::timeline(cx, search, MAX_ROWS).await)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer};
 use flotilla_api::{ApiError, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
@@ -45,7 +45,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new("Sessions", content).into())
 }
 
-fn filter(cx: &Context, only_transfers: bool) -> Markup {
+fn filter(cx: &Context, only_transfers: bool) -> Html {
     let tabs = [
         ("All", cx.url_with(&[("show", "")]), !only_transfers),
         ("Transferring", cx.url_with(&[("show", "transfers")]), only_transfers),
@@ -66,7 +66,7 @@ pub fn user_count(sessions: &[LiveSession]) -> usize {
 }
 
 /// Renders the card of one user's sessions, for the user's page.
-pub fn user_card(cx: &Context, user: &str, sessions: &Result<Vec<LiveSession>, ApiError>) -> Markup {
+pub fn user_card(cx: &Context, user: &str, sessions: &Result<Vec<LiveSession>, ApiError>) -> Html {
     match sessions.as_deref() {
         Ok([]) => ui::card("Sessions", "", html! { p.pad.soft { "Not connected now." } }),
         Ok(all) => ui::card("Sessions", html! { div { (end_all_button(cx, user)) } }, rows(cx, all, false)),
@@ -74,12 +74,12 @@ pub fn user_card(cx: &Context, user: &str, sessions: &Result<Vec<LiveSession>, A
     }
 }
 
-fn end_all_button(cx: &Context, user: &str) -> Markup {
+fn end_all_button(cx: &Context, user: &str) -> Html {
     end::button(cx, ("user", user), html! { "End all…" })
 }
 
 /// Renders the table. Unless `is_full`, it lacks the user and the login time.
-fn rows(cx: &Context, sessions: &[LiveSession], is_full: bool) -> Markup {
+fn rows(cx: &Context, sessions: &[LiveSession], is_full: bool) -> Html {
     let first: &[_] = if is_full {
         &[("User", ""), ("Protocol", "wide"), ("Since", "wide"), ("Address", "wide")]
     } else {
@@ -98,7 +98,7 @@ fn rows(cx: &Context, sessions: &[LiveSession], is_full: bool) -> Markup {
     }
 }
 
-fn row(cx: &Context, row: &LiveSession, is_full: bool) -> Markup {
+fn row(cx: &Context, row: &LiveSession, is_full: bool) -> Html {
     let (session, id) = (&row.session, row.session.id.to_string());
     let algorithms = session.handshake.iter().flat_map(|handshake| handshake.algorithms()).map(|(_, name)| name);
     let protocol = html! {
@@ -126,7 +126,7 @@ fn row(cx: &Context, row: &LiveSession, is_full: bool) -> Markup {
 }
 
 /// Renders the fastest file of a session, and the bytes and the rate of all its files.
-fn transfer_cells(transfers: Option<&[MeteredTransfer]>) -> Markup {
+fn transfer_cells(transfers: Option<&[MeteredTransfer]>) -> Html {
     match transfers {
         None => html! { td.cut { (ui::unknown()) } td.wide {} td {} },
         Some([]) => html! { td.cut.soft { "No transfer" } td.wide {} td {} },
@@ -139,7 +139,7 @@ fn transfer_cells(transfers: Option<&[MeteredTransfer]>) -> Markup {
 }
 
 /// Renders a transfer's direction and path, and the number of further files.
-pub fn file_cell(MeteredTransfer { transfer, .. }: &MeteredTransfer, further: usize) -> Markup {
+pub fn file_cell(MeteredTransfer { transfer, .. }: &MeteredTransfer, further: usize) -> Html {
     let arrow =
         if transfer.upload { Icon::Up.labelled("up", "upload") } else { Icon::Down.labelled("down", "download") };
     html! {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_api::{ApiError, Verb};
 use flotilla_auth::totp;
 use flotilla_model::{AdminSpec, Name, TotpOwner};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::confirm::Question;
 use crate::context::Context;
@@ -27,7 +27,7 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-pub fn link(path: &str, name: &str) -> Markup {
+pub fn link(path: &str, name: &str) -> Html {
     html! { a.button href=(ui::url(path, &[("name", name)])) { "One-time codes" } }
 }
 
@@ -119,7 +119,7 @@ fn own_page(cx: &Context, error: Option<&ApiError>) -> Reply {
     page(cx, name, is_enrolled, html! { (form.problem()) (fields) }).with_error(error).into()
 }
 
-fn page(cx: &Context, name: &str, is_enrolled: bool, fields: Markup) -> Page {
+fn page(cx: &Context, name: &str, is_enrolled: bool, fields: Html) -> Page {
     let content = html! {
         form.card.narrow.form method="post" action=(cx.visit.target) {
             h1 { "One-time codes" }
@@ -130,7 +130,7 @@ fn page(cx: &Context, name: &str, is_enrolled: bool, fields: Markup) -> Page {
     Page::new("One-time codes", content)
 }
 
-fn buttons(cx: &Context, is_enrolled: bool) -> Markup {
+fn buttons(cx: &Context, is_enrolled: bool) -> Html {
     html! {
         div.row {
             (cx.submit("main", "Save the new secret"))

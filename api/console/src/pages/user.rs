@@ -18,7 +18,7 @@ use flotilla_api::clock::wall_ms;
 use flotilla_api::service::records::preview::flaws_of_user;
 use flotilla_api::service::records::user_search::UserState;
 use flotilla_model::{State, Status, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::activity::RecentActivity;
 use self::usage::Usage;
@@ -85,7 +85,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new(name, content).into())
 }
 
-fn heading(cx: &Context, user: &User, state: UserState, is_owned: bool) -> Markup {
+fn heading(cx: &Context, user: &User, state: UserState, is_owned: bool) -> Html {
     let about = Vec::from_iter([user.description.as_str(), &user.email].into_iter().filter(|text| !text.is_empty()));
     html! {
         div.head {
@@ -105,7 +105,7 @@ fn heading(cx: &Context, user: &User, state: UserState, is_owned: bool) -> Marku
 }
 
 /// Says why an owned user has no button to edit it.
-fn owner(state: &State, user: &User) -> Markup {
+fn owner(state: &State, user: &User) -> Html {
     let Some(source) = state.owner_of(user) else { return html! {} };
 
     let text = html! {
@@ -115,14 +115,14 @@ fn owner(state: &State, user: &User) -> Markup {
     ui::notice(ui::Tone::Soft, text, "")
 }
 
-fn suspension(why: &str) -> Markup {
+fn suspension(why: &str) -> Html {
     let text = html! {
         b { (ui::text(ui::sentence(why))) } " The user can log in again once an import finds the cause removed."
     };
     ui::notice(ui::Tone::Bad, text, "")
 }
 
-fn lockout(why: &str) -> Markup {
+fn lockout(why: &str) -> Html {
     let text = html! {
         b { "Locked out: its groups do not fit it." } " " (ui::text(ui::sentence(why.trim_start_matches("invalid: "))))
         " Change the user or the group, and it can log in again."
@@ -130,7 +130,7 @@ fn lockout(why: &str) -> Markup {
     ui::notice(ui::Tone::Bad, text, "")
 }
 
-fn buttons(cx: &Context, user: &User, is_owned: bool) -> Markup {
+fn buttons(cx: &Context, user: &User, is_owned: bool) -> Html {
     let (name, revision) = (user.username.as_str(), user.revision.to_string());
     let fields = [("name", name), ("revision", &revision)];
     let others = html! {
@@ -148,7 +148,7 @@ fn buttons(cx: &Context, user: &User, is_owned: bool) -> Markup {
     html! {
         @if user.spec().status == Status::Disabled { (cx.post_button("/user/enable", &fields, "", "Enable")) }
         a.button href=(ui::url("/user/access", &[("name", name)])) { (Icon::Ask) "Check access" }
-        @if !others.0.is_empty() { details #more .menu { summary.button { "More" (Icon::Open) } div.card { (others) } } }
+        @if !ui::is_blank(&others) { details #more .menu { summary.button { "More" (Icon::Open) } div.card { (others) } } }
         @if cx.may(Verb::UpdateUser) && !is_owned {
             a.button.main href=(ui::url("/user/edit", &[("name", name)])) { (Icon::Edit) "Edit" }
         }

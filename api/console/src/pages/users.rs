@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flotilla_api::service::records::user_search::{FoundUsers, UserQuery};
 use flotilla_api::{ApiError, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::bulk::Action;
 use self::table::Listing;
@@ -67,7 +67,7 @@ pub fn count_line(found: &FoundUsers) -> String {
 }
 
 /// Renders a warning if the search stopped early. `url` continues it.
-pub fn go_on(found: &FoundUsers, url: &str) -> Markup {
+pub fn go_on(found: &FoundUsers, url: &str) -> Html {
     let text = html! {
         b { "Searched " (ui::count(found.searched)) " of " (ui::plural(found.total, "user")) "." }
         " The rest may hold more matches."
@@ -76,21 +76,21 @@ pub fn go_on(found: &FoundUsers, url: &str) -> Markup {
     html! { @if found.incomplete { (ui::notice(Tone::Warn, text, button)) } }
 }
 
-fn new_user_button(cx: &Context) -> Markup {
+fn new_user_button(cx: &Context) -> Html {
     html! {
         @if cx.may(Verb::CreateUser) { a.button.main href=(ui::url("/user/new", &[])) { (Icon::Plus) "New user" } }
     }
 }
 
-fn clear_button() -> Markup {
+fn clear_button() -> Html {
     html! { a.button href=(ui::url("/users", &[])) { "Clear the filter" } }
 }
 
-fn first_page_button(cx: &Context) -> Markup {
+fn first_page_button(cx: &Context) -> Html {
     html! { @if !cx.query("after").is_empty() { a.button.slim href=(cx.url_with(&[("after", "")])) { "First page" } } }
 }
 
-fn empty(cx: &Context, found: &FoundUsers) -> Markup {
+fn empty(cx: &Context, found: &FoundUsers) -> Html {
     if found.total == 0 {
         let text = html! {
             "Users log in to transfer files."
@@ -108,7 +108,7 @@ fn empty(cx: &Context, found: &FoundUsers) -> Markup {
     }
 }
 
-fn failed(cx: &Context, error: &ApiError) -> Markup {
+fn failed(cx: &Context, error: &ApiError) -> Html {
     if error.field.as_deref() == Some("filter") {
         return ui::empty(Icon::Find, "Nothing was searched", "Correct the filter, or clear it.", clear_button());
     }
@@ -116,7 +116,7 @@ fn failed(cx: &Context, error: &ApiError) -> Markup {
     ui::empty(Icon::Warn, "The users could not be listed", ui::text(ui::sentence(&error.message)), again)
 }
 
-fn pager(cx: &Context, found: &FoundUsers) -> Markup {
+fn pager(cx: &Context, found: &FoundUsers) -> Html {
     html! {
         footer.between {
             span.small {

@@ -3,7 +3,7 @@
 use flotilla_api::ApiError;
 use flotilla_api::human::protocols;
 use flotilla_model::Protocol;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::{Icon, Tone, empty, notice, sentence, text, visible};
 use crate::BASE;
@@ -30,12 +30,12 @@ pub fn protocol_options() -> Vec<(&'static str, &'static str)> {
 }
 
 /// Renders the content of a card whose data could not be read.
-pub fn unavailable(error: &ApiError) -> Markup {
+pub fn unavailable(error: &ApiError) -> Html {
     empty(Icon::Warn, "This could not be read", text(sentence(&error.message)), "")
 }
 
 /// Renders the warnings of the service about a stored record, if there are any.
-pub fn warnings(warnings: &[String], button: impl Render) -> Markup {
+pub fn warnings(warnings: &[String], button: impl ToHtml) -> Html {
     let lines = html! { @for (at, one) in warnings.iter().enumerate() { @if at > 0 { br; } (text(warning(one))) } };
     html! { @if !warnings.is_empty() { (notice(Tone::Warn, lines, button)) } }
 }
@@ -47,6 +47,6 @@ pub fn shell_words(words: &[impl AsRef<str>]) -> String {
 }
 
 /// Renders a `flotilla` command with these arguments.
-pub fn command(arguments: &[impl AsRef<str>]) -> Markup {
+pub fn command(arguments: &[impl AsRef<str>]) -> Html {
     html! { code.command { "flotilla " (shell_words(arguments)) } }
 }

@@ -2,13 +2,13 @@
 
 use flotilla_api::human::size;
 use flotilla_api::service::nodes::monitor::Rates;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const WIDTH: u64 = 900;
 const HEIGHT: u64 = 300;
 
 /// Draws evenly spaced values without axes. `class` gives the colour. Fewer than two values draw nothing.
-pub fn spark(class: &str, values: &[u64]) -> Markup {
+pub fn spark(class: &str, values: &[u64]) -> Html {
     let top = values.iter().max().map_or(0, |max| max.saturating_add(max.div_ceil(4)));
     let last = values.len().saturating_sub(1) as u64;
     let points = (0..).zip(values).map(|(index, value)| (scale(index, last, WIDTH), scale(*value, top, HEIGHT)));
@@ -24,7 +24,7 @@ pub fn spark(class: &str, values: &[u64]) -> Markup {
 /// Draws rates over time. The points are oldest first, with times in ms since 1970, and the last one is the present.
 ///
 /// The time axis begins at the first point, so that a young cluster fills the chart too.
-pub fn traffic(points: &[(u64, Rates)]) -> Markup {
+pub fn traffic(points: &[(u64, Rates)]) -> Html {
     let (Some(&(first, _)), Some(&(now, current))) = (points.first(), points.last()) else { return html! {} };
     let known_ms = now.saturating_sub(first);
     let peak = |of: fn(Rates) -> u64| points.iter().map(|(_, rates)| of(*rates)).max().unwrap_or_default();
@@ -54,7 +54,7 @@ pub fn traffic(points: &[(u64, Rates)]) -> Markup {
     }
 }
 
-fn time_axis(now: u64, width_ms: u64) -> Markup {
+fn time_axis(now: u64, width_ms: u64) -> Html {
     html! {
         div.x.small aria-hidden="true" {
             @for age in [width_ms, width_ms * 2 / 3, width_ms / 3] {
@@ -88,7 +88,7 @@ fn scale(part: u64, whole: u64, length: u64) -> u64 {
 }
 
 /// Draws a line and the area below it. A point's height counts from the bottom.
-fn line(points: &[(u64, u64)]) -> Markup {
+fn line(points: &[(u64, u64)]) -> Html {
     let (Some((left, _)), Some((right, _))) = (points.first(), points.last()) else { return html! {} };
     let path = Vec::from_iter(points.iter().map(|(x, height)| format!("{x},{}", HEIGHT - height))).join(" ");
     html! {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_api::ApiError;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::{Field, Tone, notice, sentence, text};
 use crate::failure;
@@ -23,7 +23,7 @@ impl<'a> Form<'a> {
     }
 
     /// Renders the error unless a field has shown it. Render the fields first, and place this above them.
-    pub fn problem(&self) -> Markup {
+    pub fn problem(&self) -> Html {
         html! {
             @if let Some(error) = self.error.filter(|_| !self.is_error_shown.load(Ordering::Relaxed)) {
                 @let message = html! { (failure::advice(error)) " " (text(sentence(&error.message))) };
@@ -49,13 +49,13 @@ impl<'a> Form<'a> {
         Field::new(name, label, self.values.get(name), self.error_at(name), self.error.is_some())
     }
 
-    pub fn checkbox(&self, name: &str, value: &str, label: impl Render) -> Markup {
+    pub fn checkbox(&self, name: &str, value: &str, label: impl ToHtml) -> Html {
         let is_checked = self.values.all(name).contains(&value);
         html! { label.check { input type="checkbox" name=(name) value=(value) checked[is_checked]; span { (label) } } }
     }
 
     /// Renders radio buttons as tiles. Each has a value, a label and an explanation.
-    pub fn choices(&self, name: &str, legend: &str, choices: &[(&str, &str, &str)]) -> Markup {
+    pub fn choices(&self, name: &str, legend: &str, choices: &[(&str, &str, &str)]) -> Html {
         html! {
             fieldset.choices {
                 legend { (legend) }

@@ -6,7 +6,7 @@ use flotilla_html::{self as ui, Fields, Icon, Tone};
 use flotilla_model::command::{NewTotp, OwnCredential};
 use flotilla_model::{HTTP, OWN_KEY_COMMENT, PortalRight, TotpOwner, User};
 use flotilla_session::login::portal::Holder;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{csrf, done, field, framed, problem, secret_field, with_status};
 use crate::access::{code, require_right};
@@ -80,7 +80,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
 }
 
 fn question(call: &Call, holder: &Holder, values: &Fields, failure: Option<&Failure>) -> Response {
-    let (title, fields): (_, Markup) = match call.query.get("do") {
+    let (title, fields): (_, Html) = match call.query.get("do") {
         "password" => ("Change your password", new_password_fields()),
         "add-key" => (
             "Add a key",
@@ -114,7 +114,7 @@ fn question(call: &Call, holder: &Holder, values: &Fields, failure: Option<&Fail
     with_status(failure, framed(call, holder, title, content))
 }
 
-pub(super) fn new_password_fields() -> Markup {
+pub(super) fn new_password_fields() -> Html {
     html! {
         (secret_field("new_password", "New password").hint(format!("At least {MIN_PASSWORD_CHARS} characters."))
             .required().password())
@@ -122,7 +122,7 @@ pub(super) fn new_password_fields() -> Markup {
     }
 }
 
-pub(super) fn new_code_fields(holder: &Holder, values: &Fields) -> Markup {
+pub(super) fn new_code_fields(holder: &Holder, values: &Fields) -> Html {
     html! {
         (ui::new_secret(holder.user.username.as_str(), values.get("secret")))
         (secret_field("new_code", "Code from the app").autocomplete("off").required().text())

@@ -7,7 +7,7 @@ use flotilla_model::{Permission, PortalRight, User};
 use flotilla_session::login::portal::Holder;
 use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::collection::Collection;
 use super::folder::{Folder, cells, keep_order};
@@ -114,14 +114,14 @@ fn name_of(path: &VPath) -> String {
 }
 
 /// Says how long a folder's files stay, by the nearest of the user's rules in the same mount.
-fn retention(user: &User, folder: &VPath) -> Markup {
+fn retention(user: &User, folder: &VPath) -> Html {
     let mount_at = |path: &[u8]| user.rules.mount_of(path).map(|(mount, _)| mount);
     let rule_at = |above: VPath| user.rules.retention.iter().find(|rule| rule.path.as_bytes() == above.absolute());
 
     let nearest = path::ancestors(folder).find_map(rule_at);
     let rule = nearest.filter(|rule| mount_at(rule.path.as_bytes()) == mount_at(&folder.absolute()));
     let time = match rule.map_or(0, |rule| rule.hours) {
-        0 => return Markup::default(),
+        0 => return Html::default(),
         hours if hours % 24 == 0 => ui::plural(hours / 24, "day"),
         hours => ui::plural(hours, "hour"),
     };
@@ -135,7 +135,7 @@ fn row(
     may: &impl Fn(Permission) -> bool,
     has_links: bool,
     is_selectable: bool,
-) -> Markup {
+) -> Html {
     let (path, name, kind) = (folder.join(&entry.name), path::shown(&entry.name), entry.stat.kind);
     let (page, is_folder) = (path::url("/browse", &path), kind == FileKind::Directory);
     let [rename, delete] = match is_folder {
@@ -175,7 +175,7 @@ fn row(
     } }
 }
 
-fn kept_row(entry: &DirEntry, has_check_boxes: bool) -> Markup {
+fn kept_row(entry: &DirEntry, has_check_boxes: bool) -> Html {
     html! { tr.kept.soft {
         @if has_check_boxes { td.pick {} }
         td.name {
@@ -189,7 +189,7 @@ fn kept_row(entry: &DirEntry, has_check_boxes: bool) -> Markup {
 }
 
 /// Renders the quota, if there is one.
-async fn space(session: &Session, folder: &VPath) -> Outcome<Markup> {
+async fn space(session: &Session, folder: &VPath) -> Outcome<Html> {
     let quota = session.quota_of(&folder.absolute()).await?;
     let [bytes, files] =
         [quota.bytes, quota.files].map(|room| room.map(|it| (it.limit.saturating_sub(it.left), it.limit)));
@@ -214,7 +214,7 @@ async fn question(call: &Call, holder: &Holder, path: &VPath, values: &Fields, f
         (format!("New folder in {}", path::shown(&path.absolute())), "Create", path.clone())
     };
 
-    let mut warning = Markup::default();
+    let mut warning = Html::default();
     if is_rename && let Ok(turn) = call.enter_as(holder).await {
         warning = links::warning(call, turn.session(), std::iter::once(path)).await;
     }

@@ -7,7 +7,7 @@ use flotilla_html as ui;
 use flotilla_model::{Automation, AutomationSpec, Trigger, User};
 use flotilla_session::{DirEntry, FileKind, Session, VPath};
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::call::Call;
 use crate::failure::Failure;
@@ -48,7 +48,7 @@ impl Collection {
     }
 
     /// Renders the sentences that say which files are collected, if any are.
-    pub fn note(&self) -> Markup {
+    pub fn note(&self) -> Html {
         html! { @if !self.automations.is_empty() {
             (self.subject()) " are collected from this folder. Your " a href="/receipts" { "receipts" }
             " then show them as delivered. "
@@ -56,7 +56,7 @@ impl Collection {
     }
 
     /// Names the patterns, so that a partner sees why a file with another name stays.
-    fn subject(&self) -> Markup {
+    fn subject(&self) -> Html {
         if self.specs().any(|spec| spec.names.is_empty()) {
             return html! { "Files" };
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use flotilla_html::{self as ui, Fields, Icon};
 use flotilla_session::{DirEntry, FileKind, Session, StatView, VPath};
-use maud::{Markup, html};
+use maud::{Html, html};
 use percent_encoding::percent_decode_str;
 
 use crate::failure::Outcome;
@@ -170,7 +170,7 @@ impl Folder {
     }
 
     /// Renders the numbers of entries, and the search among them.
-    pub fn header(&self) -> Markup {
+    pub fn header(&self) -> Html {
         html! { header {
             h2 { @if self.folders > 0 { (ui::plural(self.folders, "folder")) ", " } (ui::plural(self.files, "file")) }
             @if self.folders + self.files > 20 || !self.search.is_empty() {
@@ -183,7 +183,7 @@ impl Folder {
     }
 
     /// Renders the heads of the columns for name, size and date. On a phone, size and date stand below the name.
-    pub fn column_heads(&self) -> Markup {
+    pub fn column_heads(&self) -> Html {
         html! {
             th.name aria-sort=[self.direction(Column::Name)] {
                 (self.sort_link(Column::Name, "Name"))
@@ -200,7 +200,7 @@ impl Folder {
     }
 
     /// The first click brings the newest or the largest to the top, and the next one turns the order round.
-    fn sort_link(&self, column: Column, label: &str) -> Markup {
+    fn sort_link(&self, column: Column, label: &str) -> Html {
         let is_current = self.order.column == column;
         let is_descending = if is_current { !self.order.is_descending } else { column != Column::Name };
 
@@ -212,8 +212,8 @@ impl Folder {
     }
 
     /// Renders the link to the next page, if there is one.
-    pub fn footer(&self) -> Markup {
-        let Some(last) = self.rows.last().filter(|_| self.has_more) else { return Markup::default() };
+    pub fn footer(&self) -> Html {
+        let Some(last) = self.rows.last().filter(|_| self.has_more) else { return Html::default() };
         let kind = if is_file(last) { "file" } else { "folder" };
 
         let mut query = self.order.fields();
@@ -231,7 +231,7 @@ impl Folder {
 }
 
 /// Renders the cells for an entry's name, size and date.
-pub(super) fn cells(entry: &DirEntry, name: Markup) -> Markup {
+pub(super) fn cells(entry: &DirEntry, name: Html) -> Html {
     let seconds = entry.stat.mtime.0;
     let date = html! { @if seconds > 0 { (ui::time(seconds.unsigned_abs().saturating_mul(1_000))) } };
     let size = (entry.stat.kind == FileKind::File).then(|| ui::bytes(entry.stat.size));

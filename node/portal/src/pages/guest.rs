@@ -5,7 +5,7 @@ use flotilla_auth::size;
 use flotilla_html::{self as ui, Icon, Tone};
 use flotilla_model::LinkKind;
 use flotilla_session::{DirEntry, FileKind, VPath};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::folder::{Folder, cells};
 use super::{bare, problem, queue, secret_field, sum, taken_names, trail, upload_form, with_status};
@@ -56,11 +56,11 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
                         @if spec.options.has_subfolders {
                             span.scripted {
                                 "You can also drop folders"
-                                @if !patterns.0.is_empty() { ", whose names follow the same rule" } "."
+                                @if !ui::is_blank(&patterns) { ", whose names follow the same rule" } "."
                             }
                         }
                     };
-                    (upload_form(&visit.address, &visit.address, Markup::default(), spec.options.has_subfolders, hint))
+                    (upload_form(&visit.address, &visit.address, Html::default(), spec.options.has_subfolders, hint))
                 }
             }
             @if spec.kind == LinkKind::Drop {
@@ -79,7 +79,7 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
     Ok(bare(visit.call, &title, class, content))
 }
 
-fn stored_row(name: &[u8], Stored { size, sha256, .. }: &Stored) -> Markup {
+fn stored_row(name: &[u8], Stored { size, sha256, .. }: &Stored) -> Html {
     html! {
         li {
             (ui::mark(Tone::Good, Icon::Ok)) div {
@@ -89,7 +89,7 @@ fn stored_row(name: &[u8], Stored { size, sha256, .. }: &Stored) -> Markup {
     }
 }
 
-async fn files(visit: &Visit<'_>, below: &VPath) -> Outcome<Markup> {
+async fn files(visit: &Visit<'_>, below: &VPath) -> Outcome<Html> {
     let turn = visit.enter().await?;
     let spec = &visit.guest.link.spec;
 
@@ -113,7 +113,7 @@ async fn files(visit: &Visit<'_>, below: &VPath) -> Outcome<Markup> {
     })
 }
 
-fn archive_button(visit: &Visit<'_>, below: &VPath) -> Markup {
+fn archive_button(visit: &Visit<'_>, below: &VPath) -> Html {
     let folder = path::url(&visit.address, below);
 
     html! { div.selection.row {
@@ -122,7 +122,7 @@ fn archive_button(visit: &Visit<'_>, below: &VPath) -> Markup {
     } }
 }
 
-fn table(visit: &Visit<'_>, below: &VPath, heads: Markup, entries: &[DirEntry]) -> Markup {
+fn table(visit: &Visit<'_>, below: &VPath, heads: Html, entries: &[DirEntry]) -> Html {
     html! { table.files {
         thead { tr { (heads) th { span.unseen { "Actions" } } } }
         tbody {

@@ -4,7 +4,7 @@ use flotilla_html::{self as ui, Icon, Tone};
 use flotilla_model::{Link, LinkKind, PortalRight, User};
 use flotilla_session::rules::guest;
 use flotilla_session::{Session, VPath};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{csrf, done, framed};
 use crate::call::Call;
@@ -29,7 +29,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     Ok(framed(call, &holder, "Links", content))
 }
 
-fn row(call: &Call, owner: &User, link: &Link, obstacle: Option<&str>) -> Markup {
+fn row(call: &Call, owner: &User, link: &Link, obstacle: Option<&str>) -> Html {
     let spec = &link.spec;
     let id = link.id().to_string();
     let (icon, purpose) = match (&spec.kind, spec.options.has_subfolders) {
@@ -77,7 +77,7 @@ pub(crate) async fn revoke(call: &Call) -> Outcome {
 }
 
 /// Renders a warning, if a removal, a move or a rename of these entries would end links.
-pub(super) async fn warning(call: &Call, session: &Session, paths: impl Iterator<Item = &VPath>) -> Markup {
+pub(super) async fn warning(call: &Call, session: &Session, paths: impl Iterator<Item = &VPath>) -> Html {
     let state = call.core().state();
     let mut ending = 0_usize;
     let mut has_upload = false;

@@ -12,7 +12,7 @@ use flotilla_session::login::portal::{Holder, digest_of};
 use flotilla_session::rules::wall_time;
 use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::folder::{Folder, keep_order};
 use super::{csrf, done, field, framed, links, problem, with_status};
@@ -39,7 +39,7 @@ struct Selection<'a> {
 }
 
 /// Renders the form to which the check boxes belong, if the user may do anything with a selection.
-pub(super) fn toolbar(call: &Call, folder: &VPath, may: &impl Fn(Permission) -> bool) -> Option<Markup> {
+pub(super) fn toolbar(call: &Call, folder: &VPath, may: &impl Fn(Permission) -> bool) -> Option<Html> {
     use Permission::{DeleteDirs, DeleteFiles, Download, RenameDirs, RenameFiles};
     let actions = [
         (may(Download), "zip", "Download as ZIP"),
@@ -63,7 +63,7 @@ fn form_address(call: &Call, folder: &VPath) -> String {
     keep_order(&format!("{}?do=selected", path::url("/browse", folder)), &call.query)
 }
 
-pub(super) fn check_box(entry: &DirEntry) -> Markup {
+pub(super) fn check_box(entry: &DirEntry) -> Html {
     html! {
         label {
             input type="checkbox" form="selection" name=(ENTRY) value=(URL_SAFE_NO_PAD.encode(&entry.name))
@@ -274,7 +274,7 @@ impl<'a> Selection<'a> {
         self.question("Remove", fields, failure).await
     }
 
-    async fn question(&self, verb: &str, fields: Markup, failure: Option<&Failure>) -> Response {
+    async fn question(&self, verb: &str, fields: Html, failure: Option<&Failure>) -> Response {
         let title = format!("{verb} {}", ui::plural(self.chosen.len(), "item"));
         let warning = links::warning(self.call, self.session(), self.chosen.iter()).await;
 

@@ -7,7 +7,7 @@ use flotilla_model::{NO_OPEN_LINKS, Permission, PortalRight, WallTime};
 use flotilla_session::VPath;
 use flotilla_session::login::portal::Holder;
 use flotilla_session::rules::{guest, wall_time};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{csrf, field, framed, problem, secret_field, with_status};
 use crate::access::require_right;
@@ -101,7 +101,7 @@ fn form_page(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failur
     with_status(failure, framed(call, holder, &title, content))
 }
 
-fn warnings(restrictions: &[String]) -> Markup {
+fn warnings(restrictions: &[String]) -> Html {
     html! { @for text in restrictions { (ui::notice(Tone::Warn, ui::text(ui::sentence(text)), "")) } }
 }
 

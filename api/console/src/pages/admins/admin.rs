@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::ApiError;
 use flotilla_api::service::records::record_input::set_admin_field;
 use flotilla_model::{AdminSpec, Name, RoleSpec};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::admin_form::{self, differences, original, password_inputs};
 use super::{form_card, is_outdated, list_url, logins_and_keys, parse_name, permissions, taken_at};
@@ -131,7 +131,7 @@ async fn edit_page(cx: &Context, values: &Fields, error: Option<&ApiError>, chan
 }
 
 /// Renders the inputs that both forms have. They still draw if the roles cannot be read.
-async fn settings(cx: &Context, form: &Form<'_>, changed_meanwhile: &[&str]) -> Markup {
+async fn settings(cx: &Context, form: &Form<'_>, changed_meanwhile: &[&str]) -> Html {
     let roles = cx.service.records_after::<RoleSpec>(&cx.caller, None, MAX_ROLES_OFFERED, true).await;
     let names = roles.iter().flat_map(|(_, roles)| roles).map(|role| (role.name.as_str(), role.name.as_str()));
     let options = Vec::from_iter([("", "None: sees all users")].into_iter().chain(names));

@@ -4,7 +4,7 @@ use flotilla_api::ApiError;
 use flotilla_api::service::records::record_input::{ADMIN_FIELDS, AdminInput};
 use flotilla_api::service::request::checks::PasswordKind;
 use flotilla_model::{Admin, Status};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::permissions;
 use crate::fields::Fields;
@@ -74,9 +74,9 @@ pub fn merge(posted: &Fields, current: &Fields) -> Fields {
 }
 
 /// Renders the inputs. The fields in `changed_meanwhile` also show their stored value.
-pub fn inputs(form: &Form<'_>, roles: &[(&str, &str)], changed_meanwhile: &[&str]) -> Markup {
+pub fn inputs(form: &Form<'_>, roles: &[(&str, &str)], changed_meanwhile: &[&str]) -> Html {
     let stored = original(form.values);
-    let with_stored = |field: &str, input: Markup| {
+    let with_stored = |field: &str, input: Html| {
         let value = text_of(&stored, field);
         let note = html! { "Changed meanwhile to: " @if value.is_empty() { "not set" } @else { (ui::text(value)) } };
         html! { div.form { (input) @if changed_meanwhile.contains(&field) { (ui::notice(Tone::Warn, note, "")) } } }
@@ -101,7 +101,7 @@ pub fn inputs(form: &Form<'_>, roles: &[(&str, &str)], changed_meanwhile: &[&str
     }
 }
 
-pub fn password_inputs(form: &Form<'_>, label: &str, hint: &str) -> Markup {
+pub fn password_inputs(form: &Form<'_>, label: &str, hint: &str) -> Html {
     html! {
         div.columns {
             (form.field("password", label).hint(hint).password())

@@ -7,7 +7,7 @@ use flotilla_api::clock::wall_ms;
 use flotilla_api::service::callers::api_keys::ApiKeyView;
 use flotilla_api::service::request::rows::PageRequest;
 use flotilla_model::{Admin, AdminSpec, LogIndex, Person, Record, RoleSpec, Status, Token, TokenKind};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{is_open_login, permissions, role, secrets};
 use crate::context::Context;
@@ -43,7 +43,7 @@ fn page(cx: &Context, list: &str) -> PageRequest {
 }
 
 /// Renders a card's `rows` with links to its other pages, or else `empty`. `found` counts from the first shown row on.
-fn paged(cx: &Context, list: &str, found: usize, rows: Markup, empty: Markup) -> Markup {
+fn paged(cx: &Context, list: &str, found: usize, rows: Html, empty: Html) -> Html {
     let offset = offset(cx, list);
     let url = |offset: usize| cx.url_with(&[(list, &offset.to_string())]);
     html! {
@@ -57,13 +57,13 @@ fn paged(cx: &Context, list: &str, found: usize, rows: Markup, empty: Markup) ->
     }
 }
 
-fn admins_card(cx: &Context, admins: &[Arc<Admin>]) -> Markup {
+fn admins_card(cx: &Context, admins: &[Arc<Admin>]) -> Html {
     let rows = html! { @for admin in admins.iter().take(ROWS) { (admin_row(cx, admin)) } };
     let columns = [("Name", ""), ("State", ""), ("Permissions", "wide"), ("Role", "wide"), ("", "")];
     ui::card("Admins", "", paged(cx, "admins", admins.len(), ui::table("Admins", &columns, rows), html! {}))
 }
 
-fn admin_row(cx: &Context, admin: &Admin) -> Markup {
+fn admin_row(cx: &Context, admin: &Admin) -> Html {
     let (name, AdminSpec { status, permissions, role, .. }) = (admin.name.as_str(), &admin.spec);
     let (tone, state) = if *status == Status::Enabled { (Tone::Good, "Enabled") } else { (Tone::Soft, "Disabled") };
     html! {
@@ -77,7 +77,7 @@ fn admin_row(cx: &Context, admin: &Admin) -> Markup {
     }
 }
 
-fn tokens_card(cx: &Context, all: &[Arc<Token>]) -> Markup {
+fn tokens_card(cx: &Context, all: &[Arc<Token>]) -> Html {
     let tokens = Vec::from_iter(all.iter().filter(|row| row.kind == TokenKind::Standing).skip(offset(cx, "tokens")));
     let rows = html! {
         @for token in tokens.iter().take(ROWS) {
@@ -96,7 +96,7 @@ fn tokens_card(cx: &Context, all: &[Arc<Token>]) -> Markup {
     ui::card("Tokens", new_button("/admins/token/new", "New token"), content)
 }
 
-fn keys_card(cx: &Context, keys: &[ApiKeyView]) -> Markup {
+fn keys_card(cx: &Context, keys: &[ApiKeyView]) -> Html {
     let rows = html! {
         @for key in keys.iter().take(ROWS) {
             @let (label, admin) = (if key.input.label.is_empty() { &key.id } else { &key.input.label }, &key.input.admin);
@@ -115,7 +115,7 @@ fn keys_card(cx: &Context, keys: &[ApiKeyView]) -> Markup {
     ui::card("API keys", new_button("/admins/key/new", "New API key"), content)
 }
 
-fn logins_card(cx: &Context, all: &[Arc<Token>]) -> Markup {
+fn logins_card(cx: &Context, all: &[Arc<Token>]) -> Html {
     let mut logins = Vec::from_iter(all.iter().filter(|token| is_open_login(token)));
     logins.sort_by_key(|login| Reverse(login.revision));
     let rest = logins.get(offset(cx, "logins")..).unwrap_or_default();
@@ -124,7 +124,7 @@ fn logins_card(cx: &Context, all: &[Arc<Token>]) -> Markup {
     ui::card("Open logins", html! { small { (ui::count(logins.len())) } }, paged(cx, "logins", rest.len(), rows, empty))
 }
 
-fn login_row(cx: &Context, login: &Token) -> Markup {
+fn login_row(cx: &Context, login: &Token) -> Html {
     let admin = login.admin().map_or("", |admin| admin.as_str());
     let left = ui::duration(login.expires_at.saturating_sub(wall_ms()));
     html! {
@@ -139,7 +139,7 @@ fn login_row(cx: &Context, login: &Token) -> Markup {
     }
 }
 
-fn roles_card(cx: &Context, roles: &[Arc<Record<RoleSpec>>]) -> Markup {
+fn roles_card(cx: &Context, roles: &[Arc<Record<RoleSpec>>]) -> Html {
     let rows = html! {
         ul.list {
             @for role in roles.iter().take(ROWS) {
@@ -155,15 +155,15 @@ fn roles_card(cx: &Context, roles: &[Arc<Record<RoleSpec>>]) -> Markup {
 }
 
 /// Names the person who has signed on, or who has made a credential.
-fn person(person: Option<&Person>) -> Markup {
+fn person(person: Option<&Person>) -> Html {
     html! { @if let Some(person) = person { " " span.soft { "(" (ui::text(&person.name)) ")" } } }
 }
 
-fn permissions_cell(permissions: &[String]) -> Markup {
+fn permissions_cell(permissions: &[String]) -> Html {
     html! { td.cut.wide title=(ui::visible(permissions.join(", "))) { (ui::text(permissions::summary(permissions))) } }
 }
 
-fn expiry(expires_at: u64) -> Markup {
+fn expiry(expires_at: u64) -> Html {
     match expires_at {
         0 => html! { span.soft { "Never" } },
         _ if expires_at <= wall_ms() => ui::pill(Tone::Warn, "Expired"),
@@ -171,20 +171,20 @@ fn expiry(expires_at: u64) -> Markup {
     }
 }
 
-fn link(path: &str, name: &str) -> Markup {
+fn link(path: &str, name: &str) -> Html {
     html! { a.name href=(ui::url(path, &[("name", name)])) { (ui::text(name)) } }
 }
 
-fn new_button(path: &str, label: &str) -> Markup {
+fn new_button(path: &str, label: &str) -> Html {
     html! { a.button.slim href=(ui::url(path, &[])) { (Icon::Plus) (label) } }
 }
 
-fn edit_button(path: &str, name: &str) -> Markup {
+fn edit_button(path: &str, name: &str) -> Html {
     html! { a.button.slim href=(ui::url(path, &[("name", name)])) { "Edit" span.unseen { " " (ui::text(name)) } } }
 }
 
 /// Renders the button that revokes the credential `name`, which people know as `label`.
-fn revoke_button(cx: &Context, path: &str, verb: &str, label: &str, name: &str, revision: LogIndex) -> Markup {
+fn revoke_button(cx: &Context, path: &str, verb: &str, label: &str, name: &str, revision: LogIndex) -> Html {
     let text = html! { (verb) span.unseen { " " (ui::text(label)) } };
     cx.post_button(path, &[("name", name), ("label", label), ("revision", &revision.to_string())], "slim", text)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use flotilla_api::access::PERMISSIONS;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::fields::Fields;
 use crate::ui::{self, Form};
@@ -94,7 +94,7 @@ pub fn chosen(values: &Fields) -> Vec<String> {
 }
 
 /// Renders the presets. The style sheet shows the single permissions only while Custom is chosen.
-pub fn inputs(form: &Form<'_>) -> Markup {
+pub fn inputs(form: &Form<'_>) -> Html {
     let presets = PRESETS.iter().map(|preset| (preset.id, preset.label, preset.explanation));
     let choices = Vec::from_iter(presets.chain([("custom", "Custom", "Choose each permission.")]));
     html! {

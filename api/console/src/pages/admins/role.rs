@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::ApiError;
 use flotilla_api::human::size;
 use flotilla_model::{Ceilings, PORTAL_WORDS, RoleSpec};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{form_card, is_outdated, list_url, parse_name, taken_at};
 use crate::context::Context;
@@ -49,7 +49,7 @@ fn posted(cx: &Context) -> Result<RoleSpec, ApiError> {
     Ok(RoleSpec { description: cx.form.get("description").to_owned(), ceilings, may_grant_portal })
 }
 
-fn portal_fields(form: &Form<'_>) -> Markup {
+fn portal_fields(form: &Form<'_>) -> Html {
     html! {
         fieldset.columns {
             legend { (PORTAL_LABEL) }
@@ -59,7 +59,7 @@ fn portal_fields(form: &Form<'_>) -> Markup {
     }
 }
 
-fn ceiling_fields(form: &Form<'_>) -> Markup {
+fn ceiling_fields(form: &Form<'_>) -> Html {
     html! {
         @for (name, label) in CEILINGS {
             (form.field(name, label).hint("What the role's admins may give to all its users together.").text())

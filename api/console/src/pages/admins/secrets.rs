@@ -10,7 +10,7 @@ use flotilla_api::human::date;
 use flotilla_api::service::callers::api_keys::{ApiKeyInput, key_id};
 use flotilla_api::service::callers::tokens::new_secret;
 use flotilla_cluster::new_request_id;
-use maud::{Markup, html};
+use maud::{Html, html};
 use sha2::{Digest, Sha256};
 
 use super::{form_card, list_url, permissions, taken_at};
@@ -79,7 +79,7 @@ fn key_page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
     Page::new("New API key", html! { (ui::heading("New API key", KEY_PURPOSE, "")) (card) }).with_error(error).into()
 }
 
-fn shared_inputs(form: &Form<'_>) -> Markup {
+fn shared_inputs(form: &Form<'_>) -> Html {
     html! {
         div.columns {
             (form.field("name", "Name").autocomplete("off").required().autofocus().text())

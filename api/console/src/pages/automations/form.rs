@@ -6,7 +6,7 @@ use flotilla_api::ApiError;
 use flotilla_api::human::size;
 use flotilla_model::command::WriteCondition;
 use flotilla_proto::admin::v1::Automation;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::pickers::Pickers;
 use crate::confirm::Question;
@@ -132,7 +132,7 @@ fn trigger_label(on: &str) -> &'static str {
 }
 
 /// Lists the fields that are set.
-pub fn facts(one: &Automation) -> Markup {
+pub fn facts(one: &Automation) -> Html {
     let values = values_of(one);
     html! { dl.facts.pad {
         dt { "Fires when" } dd { (trigger_label(&one.on)) }

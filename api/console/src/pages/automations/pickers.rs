@@ -4,7 +4,7 @@ use flotilla_api::Verb;
 use flotilla_api::access::RecordAction;
 use flotilla_api::service::request::rows::PageRequest;
 use flotilla_model::{FolderSpec, GroupSpec, RoleSpec, Spec};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::pages::records;
@@ -17,7 +17,7 @@ const SPARE_INPUTS: usize = 2;
 
 /// The names that the caller may see. A list that it may not read is empty, and its input still takes any name.
 pub struct Pickers {
-    user_suggestions: Markup,
+    user_suggestions: Html,
     groups: Vec<String>,
     roles: Vec<String>,
     folders: Vec<String>,
@@ -40,7 +40,7 @@ impl Pickers {
     }
 
     /// Renders the lists that the inputs refer to.
-    pub fn suggestions(&self) -> Markup {
+    pub fn suggestions(&self) -> Html {
         html! {
             (self.user_suggestions)
             datalist #known-groups { @for name in &self.groups { option value=(name) {} } }
@@ -49,7 +49,7 @@ impl Pickers {
     }
 
     /// Renders the input of a field, if it has names to offer.
-    pub fn input(&self, form: &Form<'_>, field: &str, label: &str, hint: &str) -> Option<Markup> {
+    pub fn input(&self, form: &Form<'_>, field: &str, label: &str, hint: &str) -> Option<Html> {
         let offered = match field {
             "users" => return Some(list(form, field, label, hint, "known-users")),
             "groups" => return Some(list(form, field, label, hint, "known-groups")),
@@ -79,7 +79,7 @@ async fn names<S: Spec + flotilla_api::service::records::generic::RecordPolicy>(
 }
 
 /// Renders one input for each name, and some empty ones.
-fn list(form: &Form<'_>, field: &str, label: &str, hint: &str, suggestions: &str) -> Markup {
+fn list(form: &Form<'_>, field: &str, label: &str, hint: &str, suggestions: &str) -> Html {
     let names = super::form::lines(form.values, field);
     let values = names.iter().map(String::as_str).chain([""; SPARE_INPUTS]);
 

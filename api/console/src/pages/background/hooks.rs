@@ -6,7 +6,7 @@ use flotilla_api::service::activity::actions::{ActionChange, ActionPage, ActionS
 use flotilla_api::service::activity::events::{EventCursor, EventSearch, PageOptions, Position};
 use flotilla_api::service::nodes::monitor::HookFailure;
 use flotilla_proto::admin::v1::Action;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Content, ROWS, label, page_url, pager};
 use crate::confirm::Question;
@@ -21,7 +21,7 @@ const DISMISS: &str = "/background/hook/dismiss";
 const GIVEN_UP_EVENT: &str = "action_given_up";
 const COLUMNS: &[(&str, &str)] = &[("User", ""), ("Event", ""), ("Time", "wide"), ("State", "wide"), ("", "")];
 
-pub fn tabs(cx: &Context) -> Markup {
+pub fn tabs(cx: &Context) -> Html {
     let tab = |(label, value)| (label, cx.url_with(&[("hooks", value), (CURSOR, "")]), cx.query("hooks") == value);
     ui::tabs("Hook calls to show", [("All", ""), ("Given up", "given_up")].map(tab))
 }
@@ -62,7 +62,7 @@ async fn last_give_up(cx: &Context, page: &ActionPage) -> Option<HookFailure> {
     Some(HookFailure { at: event.timestamp, error: event.details.remove("reason")? })
 }
 
-fn owed_summary(count: u64, failure: Option<HookFailure>) -> Markup {
+fn owed_summary(count: u64, failure: Option<HookFailure>) -> Html {
     html! {
         li {
             (ui::mark(if failure.is_some() { Tone::Warn } else { Tone::Soft }, Icon::Clock))
@@ -71,7 +71,7 @@ fn owed_summary(count: u64, failure: Option<HookFailure>) -> Markup {
     }
 }
 
-fn given_up_summary(cx: &Context, count: u64, failure: Option<HookFailure>) -> Markup {
+fn given_up_summary(cx: &Context, count: u64, failure: Option<HookFailure>) -> Html {
     html! {
         li {
             (ui::mark(Tone::Bad, Icon::Bad))
@@ -87,11 +87,11 @@ fn given_up_summary(cx: &Context, count: u64, failure: Option<HookFailure>) -> M
     }
 }
 
-fn last_error(failure: Option<HookFailure>) -> Markup {
+fn last_error(failure: Option<HookFailure>) -> Html {
     html! { @if let Some(last) = failure { small { "Last error, " (ui::time(last.at)) ": " (ui::text(last.error)) } } }
 }
 
-fn row(cx: &Context, action: &Action) -> Markup {
+fn row(cx: &Context, action: &Action) -> Html {
     let (id, is_given_up) = (action.id.to_string(), action.state == "given_up");
     let button = |path, classes, verb| cx.post_button(path, &[("id", &id)], classes, label(verb, format!("call {id}")));
     html! {

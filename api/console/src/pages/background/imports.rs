@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::sources::imports::Importer;
 use flotilla_model::{Phase, Source, State, WallTime};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Content, ROWS, cut_note};
 use crate::context::Context;
@@ -27,7 +27,7 @@ pub fn list(cx: &Context) -> Content {
     })
 }
 
-fn row(state: &State, source: &Source, users: u32) -> Markup {
+fn row(state: &State, source: &Source, users: u32) -> Html {
     let failure = state.import_failure(&source.name);
     let has_stopped = state.import_has_stopped(&source.name, WallTime(wall_ms()));
     let suspended = state.suspended_users().filter(|row| row.source == source.name).count();

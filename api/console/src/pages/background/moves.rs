@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_api::human::size;
 use flotilla_api::service::activity::moves::MoveAction;
 use flotilla_proto::admin::v1::Move;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Content, cut_note, label, page_url};
 use crate::confirm::Question;
@@ -40,7 +40,7 @@ fn is_deleting(row: &Move) -> bool {
     matches!(row.stage.as_str(), "removing" | "undoing")
 }
 
-fn entry(cx: &Context, row: &Move) -> Markup {
+fn entry(cx: &Context, row: &Move) -> Html {
     html! {
         div.row.between {
             span { (cx.user_link(&row.username)) " " (stage(row)) }
@@ -53,7 +53,7 @@ fn entry(cx: &Context, row: &Move) -> Markup {
     }
 }
 
-fn stage(row: &Move) -> Markup {
+fn stage(row: &Move) -> Html {
     let word = match row.stage.as_str() {
         "done" => return ui::pill(Tone::Good, "Done"),
         "cancelled" => return ui::pill(Tone::Soft, "Cancelled"),
@@ -68,7 +68,7 @@ fn stage(row: &Move) -> Markup {
     html! { span.pill { (word) } }
 }
 
-fn progress(row: &Move) -> Markup {
+fn progress(row: &Move) -> Html {
     html! {
         div.progress { (ui::meter(row.copied_size, 0, row.total_size)) }
         small {
@@ -79,7 +79,7 @@ fn progress(row: &Move) -> Markup {
     }
 }
 
-fn buttons(cx: &Context, row: &Move) -> Markup {
+fn buttons(cx: &Context, row: &Move) -> Html {
     let button = |step, classes, verb| {
         let label = label(verb, format!("the move of {}", row.username));
         cx.post_button(&format!("/background/move/{step}"), &[("name", &row.username)], classes, label)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_model::{Name, RecordKind};
 use flotilla_proto::admin::v1::{FolderScan, Quota};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Content, ROWS, cut_note, page_url};
 use crate::context::Context;
@@ -34,7 +34,7 @@ pub async fn list(cx: &Context) -> Content {
     })
 }
 
-fn row(cx: &Context, scan: &Quota) -> Markup {
+fn row(cx: &Context, scan: &Quota) -> Html {
     let (word, since) =
         if scan.scanning { ("Scanning", scan.scan_started_at) } else { ("Waiting", scan.scan_wanted_at) };
     html! {
@@ -50,7 +50,7 @@ fn row(cx: &Context, scan: &Quota) -> Markup {
     }
 }
 
-fn folder_row(cx: &Context, scan: &FolderScan) -> Markup {
+fn folder_row(cx: &Context, scan: &FolderScan) -> Html {
     html! { li {
         div {
             "Folder " @if let Ok(name) = Name::parse(&scan.name) { (records::link(cx, RecordKind::Folder, &name)) }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::human::size;
 use flotilla_api::service::request::rows::PageRequest;
 use flotilla_proto::admin::v1::Upload;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Content, ROWS, label, page_url, pager};
 use crate::confirm::Question;
@@ -32,7 +32,7 @@ pub async fn list(cx: &Context) -> Content {
     })
 }
 
-fn row(cx: &Context, upload: &Upload) -> Markup {
+fn row(cx: &Context, upload: &Upload) -> Html {
     let (file, kept) = (ui::visible(&upload.name), size::display(upload.kept_size));
     let fields = [("name", upload.username.as_str()), ("id", &upload.id), ("file", &file), ("kept", &kept)];
     html! {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_api::HostKeyView;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::page_url;
 use crate::confirm::Question;
@@ -13,13 +13,13 @@ use crate::ui;
 
 const NAME_TO_TYPE: &str = "host keys";
 
-pub async fn card(cx: &Context) -> Markup {
+pub async fn card(cx: &Context) -> Html {
     let keys = cx.service.list_host_keys(&cx.caller).await;
     let rotate = html! { div { (cx.post_button("/cluster/rotate-host-keys", &[], "slim danger", "Rotate…")) } };
     ui::card("Host keys", rotate, keys.map_or_else(|error| ui::unavailable(&error), |(_, keys)| list(&keys)))
 }
 
-fn list(keys: &[HostKeyView]) -> Markup {
+fn list(keys: &[HostKeyView]) -> Html {
     html! {
         ul.list {
             @for (position, key) in keys.iter().enumerate() {

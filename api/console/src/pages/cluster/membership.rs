@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::service::nodes::cluster::NodeView;
 use flotilla_api::{ApiError, Code};
 use flotilla_model::{NodeId, Refusal};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Status, page_url};
 use crate::confirm::Question;
@@ -33,7 +33,7 @@ pub async fn add(cx: Arc<Context>) -> Outcome {
     Ok(Page::new("Add a node", content).into())
 }
 
-fn join_steps(token: &str) -> Markup {
+fn join_steps(token: &str) -> Html {
     html! {
         ol.numbered {
             li { "Install and configure Flotilla on the new machine, with the same storages." }
@@ -98,7 +98,7 @@ pub async fn remove(cx: Arc<Context>) -> Outcome {
 }
 
 /// Builds the question before a node stops. `verb` also names the subcommand of `flotilla cluster`.
-fn question(status: &Status, node: &NodeView, verb: &str, details: Markup) -> Question {
+fn question(status: &Status, node: &NodeView, verb: &str, details: Html) -> Question {
     let sessions = status.activity.node(node.id).map_or(0, |activity| activity.sessions);
     Question {
         title: format!("{verb} {}?", node.name),

@@ -3,7 +3,7 @@
 use flotilla_api::clock::wall_ms;
 use flotilla_api::service::nodes::cluster::NodeView;
 use flotilla_api::service::nodes::monitor::NodeHealth;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::status::NodeState;
 use super::{Status, page_url};
@@ -22,14 +22,14 @@ const COLUMNS: &[(&str, &str)] = &[
 
 impl Status {
     /// Renders the overview's table of nodes.
-    pub fn nodes_card(&self) -> Markup {
+    pub fn nodes_card(&self) -> Html {
         let rows = html! { @for node in &self.view.nodes { tr { (cells(self, node)) } } };
         ui::card("Nodes", html! { a href=(page_url()) { "Cluster" } }, ui::table("Nodes", COLUMNS, rows))
     }
 }
 
 /// Renders the table with lag and buttons, and below it what is wrong.
-pub fn detailed_card(cx: &Context, status: &Status) -> Markup {
+pub fn detailed_card(cx: &Context, status: &Status) -> Html {
     let rows = html! {
         @for node in &status.view.nodes {
             tr {
@@ -49,7 +49,7 @@ pub fn detailed_card(cx: &Context, status: &Status) -> Markup {
     ui::card("Nodes", source, content)
 }
 
-fn cells(status: &Status, node: &NodeView) -> Markup {
+fn cells(status: &Status, node: &NodeView) -> Html {
     let activity = status.activity.node(node.id).filter(|_| node.answers);
     let rates = activity.and_then(|activity| activity.rates);
     html! {
@@ -71,24 +71,24 @@ fn cells(status: &Status, node: &NodeView) -> Markup {
     }
 }
 
-fn or_unknown(figure: Option<impl Render>) -> Markup {
-    figure.map_or_else(ui::unknown, |figure| figure.render())
+fn or_unknown(figure: Option<impl ToHtml>) -> Html {
+    figure.map_or_else(ui::unknown, |figure| figure.to_html())
 }
 
-fn disk(health: &NodeHealth) -> Option<Markup> {
+fn disk(health: &NodeHealth) -> Option<Html> {
     let space = health.data_disk?;
     let used = format!("{} %", space.used_percent());
-    Some(if space.is_nearly_full() { ui::pill(Tone::Warn, used + " full") } else { used.render() })
+    Some(if space.is_nearly_full() { ui::pill(Tone::Warn, used + " full") } else { used.to_html() })
 }
 
 /// Renders how far a node is behind the most advanced one. It compares only reports, which are about equally old.
-fn lag(status: &Status, node: &NodeView) -> Option<Markup> {
+fn lag(status: &Status, node: &NodeView) -> Option<Html> {
     let applied = |node| status.health(node).map(|health| health.applied_index);
     let entries = status.view.nodes.iter().filter_map(applied).max()? - applied(node)?;
     Some(html! { (ui::count(entries)) span.soft { @if entries == 1 { " entry" } @else { " entries" } } })
 }
 
-fn buttons(cx: &Context, status: &Status, node: &NodeView) -> Markup {
+fn buttons(cx: &Context, status: &Status, node: &NodeView) -> Html {
     let id = node.id.0.to_string();
     let button = |path, classes, label: &str| {
         cx.post_button(path, &[("node", &id)], classes, html! { (label) span.unseen { " " (ui::text(&node.name)) } })
@@ -114,7 +114,7 @@ fn problems(status: &Status) -> Vec<String> {
     unready.map(|node| format!("{} is not ready: {}", node.name, reasons(node).join("; "))).chain(notes).collect()
 }
 
-pub fn certificates_card(status: &Status) -> Markup {
+pub fn certificates_card(status: &Status) -> Html {
     let has_ftps =
         status.view.nodes.iter().any(|node| status.health(node).and_then(|it| validity(it, "ftp")).is_some());
     let listener = |node, name| {
@@ -136,7 +136,7 @@ pub fn certificates_card(status: &Status) -> Markup {
     ui::card("Certificates", "", ui::table("Certificates", &columns, rows))
 }
 
-fn validity(health: &NodeHealth, name: &str) -> Option<Markup> {
+fn validity(health: &NodeHealth, name: &str) -> Option<Html> {
     let (certificate, now) = (health.certificates.iter().find(|certificate| certificate.name == name)?, wall_ms());
     Some(html! {
         span.soft { "until " } (ui::day(certificate.expires_at)) " "

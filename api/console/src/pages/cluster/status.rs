@@ -3,7 +3,7 @@
 use flotilla_api::ApiError;
 use flotilla_api::service::nodes::cluster::{ClusterView, NodeView};
 use flotilla_api::service::nodes::monitor::{ClusterActivity, NodeHealth};
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::context::Context;
 use crate::ui::{self, Tone};
@@ -23,15 +23,15 @@ pub enum NodeState {
     NoAnswer,
 }
 
-impl Render for NodeState {
-    fn render(&self) -> Markup {
-        match self {
+impl ToHtml for NodeState {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(match self {
             NodeState::Up => ui::pill(Tone::Good, "Up"),
             NodeState::CatchingUp => ui::pill(Tone::Warn, "Catching up"),
             NodeState::Draining => ui::pill(Tone::Warn, "Draining"),
             NodeState::NotReady => ui::pill(Tone::Warn, "Not ready"),
             NodeState::NoAnswer => ui::pill(Tone::Bad, "No answer"),
-        }
+        });
     }
 }
 
@@ -80,7 +80,7 @@ impl Status {
     }
 
     /// Renders the page's `h1`: whether the cluster serves, and how many nodes may fail.
-    pub fn verdict(&self) -> Markup {
+    pub fn verdict(&self) -> Html {
         let (tone, title, detail) = self.verdict_words();
         html! { div.verdict { (ui::mark(tone, tone.icon())) div { h1 { (title) } p.soft { (detail) } } } }
     }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use flotilla_api::human::size;
 use flotilla_api::service::nodes::monitor::{NodeActivity, StorageHealth};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Status;
 use crate::ui::{self, Icon};
 
 impl Status {
-    pub fn storages_card(&self) -> Markup {
+    pub fn storages_card(&self) -> Html {
         let mut by_name = BTreeMap::<&str, Vec<_>>::new();
         for node in &self.activity.nodes {
             for storage in node.health.iter().flat_map(|health| &health.storages) {
@@ -28,7 +28,7 @@ impl Status {
 }
 
 /// Renders one storage from at least one report, each with its node's name. It shows the least free space.
-fn storage(reports: &[(&str, &StorageHealth)], all: &[NodeActivity]) -> Markup {
+fn storage(reports: &[(&str, &StorageHealth)], all: &[NodeActivity]) -> Html {
     let nodes = all.len();
     let StorageHealth { name, kind, encrypted, .. } = reports[0].1;
     let space = reports.iter().filter_map(|(_, report)| report.space).min_by_key(|space| space.free_bytes);

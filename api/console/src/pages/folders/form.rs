@@ -4,7 +4,7 @@ use flotilla_api::ApiError;
 use flotilla_api::service::records::preview::Preview;
 use flotilla_api::service::records::record_input::FolderInput;
 use flotilla_model::{Folder, FolderSpec, Name, State};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{KIND, Usage, count_mounters, path};
 use crate::context::Context;
@@ -23,7 +23,7 @@ impl RecordPages for FolderSpec {
     const COLUMNS: &[(&str, &str)] = &[("Name", ""), ("Space", ""), ("Mounted by", "wide"), ("Path", "wide")];
     const DELETION: &str = "A folder can be deleted only if nobody mounts it. Its files stay.";
 
-    fn cells(cx: &Context, state: &State, folder: &Folder) -> Markup {
+    fn cells(cx: &Context, state: &State, folder: &Folder) -> Html {
         let usage = Usage::of(state, &folder.spec).map(|usage| usage.brief());
         html! {
             td { (usage.unwrap_or_else(|| ui::pill(Tone::Warn, "On no storage"))) }
@@ -66,10 +66,10 @@ impl RecordPages for FolderSpec {
         cx.service.folder_spec(state, name, input)
     }
 
-    fn sections(form: &SettingsForm<'_>, name: Markup) -> Markup {
+    fn sections(form: &SettingsForm<'_>, name: Html) -> Html {
         let storages = Vec::from_iter(form.cx.service.storage_folders().iter().map(|(_, path)| path.to_string_lossy()));
         let hint = format!("A full path below {}. It may contain %username% and %role%.", storages.join(" or "));
-        let default = if name.0.is_empty() { String::new() } else { format!("{}/NAME", default_parent(form.cx)) };
+        let default = if ui::is_blank(&name) { String::new() } else { format!("{}/NAME", default_parent(form.cx)) };
         let basics = html! {
             p.soft { (Self::PURPOSE) }
             div.columns { (name) (form.field("description", "").textarea(1)) }
@@ -86,7 +86,7 @@ impl RecordPages for FolderSpec {
         &self.description
     }
 
-    fn consequences(preview: &Preview) -> Markup {
+    fn consequences(preview: &Preview) -> Html {
         html! {
             @if preview.members > 0 { p { "This reaches " b { (ui::plural(preview.members, "user")) } " now." } }
             (preview::render(preview, "place"))

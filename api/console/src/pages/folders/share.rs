@@ -7,7 +7,7 @@ use flotilla_api::human::permissions::{DROP, Level, READ, WRITE};
 use flotilla_api::service::records::preview::Preview;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{GroupSpec, Mount, Name, Permission, Rule, UserPatch};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::KIND;
 use crate::confirm::Question;
@@ -22,7 +22,7 @@ use crate::ui::{self, Form};
 const GROUP: &str = "group:";
 const LEVELS: [Level; 3] = [READ, WRITE, DROP];
 
-pub async fn form(cx: &Context, folder: &Name) -> Markup {
+pub async fn form(cx: &Context, folder: &Name) -> Html {
     if !cx.may(Verb::UpdateUser) {
         return html! {};
     }

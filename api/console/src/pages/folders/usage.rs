@@ -2,7 +2,7 @@
 
 use flotilla_api::human::size;
 use flotilla_model::{FolderSpec, State};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::pages::user::usage::{counted, scan_state, space};
 use crate::ui;
@@ -32,7 +32,7 @@ impl Usage {
         })
     }
 
-    pub fn figures(&self) -> Markup {
+    pub fn figures(&self) -> Html {
         let (bytes, files) = self.stored.unzip();
         html! { section.card.figures.pair aria-label="Usage" {
             div { p.small { "Space" } (space(bytes, self.reserved_bytes, 0, self.quota_size)) }
@@ -41,7 +41,7 @@ impl Usage {
     }
 
     /// Renders the space for a table's cell.
-    pub fn brief(&self) -> Markup {
+    pub fn brief(&self) -> Html {
         let limit = self.quota_size;
         html! {
             @if let Some((bytes, _)) = self.stored {

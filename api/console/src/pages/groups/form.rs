@@ -5,7 +5,7 @@ use flotilla_api::service::records::groups::as_user;
 use flotilla_api::service::records::preview::Preview;
 use flotilla_api::service::records::record_input::GroupInput;
 use flotilla_model::{Group, GroupSpec, Name, State};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{KIND, state_pill};
 use crate::context::Context;
@@ -25,7 +25,7 @@ impl RecordPages for GroupSpec {
         &[("Name", ""), ("State", ""), ("Members", "n wide"), ("Mounts", "n wide"), ("Description", "wide")];
     const DELETION: &str = "A group can be deleted only if it has no members. No file is deleted.";
 
-    fn cells(cx: &Context, state: &State, group: &Group) -> Markup {
+    fn cells(cx: &Context, state: &State, group: &Group) -> Html {
         html! {
             td { (state_pill(state, group)) }
             td.n.wide { (records::count_users(cx, state, KIND, &group.name, "user")) }
@@ -65,7 +65,7 @@ impl RecordPages for GroupSpec {
         cx.service.group_spec(state, name, group)
     }
 
-    fn sections(form: &SettingsForm<'_>, name: Markup) -> Markup {
+    fn sections(form: &SettingsForm<'_>, name: Html) -> Html {
         let hint = "A full path in a storage. %username% and %role% work in all paths of this form.";
         let basics = html! {
             p.soft { (Self::PURPOSE) }
@@ -96,7 +96,7 @@ impl RecordPages for GroupSpec {
         preview.is_risky() || preview.members > 0 && !preview.changes.is_empty()
     }
 
-    fn consequences(preview: &Preview) -> Markup {
+    fn consequences(preview: &Preview) -> Html {
         html! {
             @if preview.members > 0 { p { "This reaches " b { (ui::plural(preview.members, "member")) } " now." } }
             (preview::render(preview, "home"))

@@ -6,7 +6,7 @@ use flotilla_api::human::settings::MEMBERSHIPS;
 use flotilla_api::service::request::request_context;
 use flotilla_api::{ApiError, Code, Verb};
 use flotilla_model::{MemberOf, Membership, Name, User, UserPatch};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::KIND;
 use crate::confirm::Question;
@@ -25,7 +25,7 @@ const MAX_PREVIEWS: usize = 5;
 /// The longest list of names that an address carries back to the form.
 const MAX_KEPT_BYTES: usize = 2_000;
 
-pub async fn form(cx: &Context, group: &Name) -> Markup {
+pub async fn form(cx: &Context, group: &Name) -> Html {
     if !cx.may(Verb::UpdateUser) {
         return html! {};
     }
@@ -46,7 +46,7 @@ pub fn kinds() -> [(&'static str, &'static str); 2] {
     [MEMBERSHIPS[0], MEMBERSHIPS[1]].map(|kind| (kind, kind))
 }
 
-pub fn remove_button(cx: &Context, group: &Name, user: &User) -> Markup {
+pub fn remove_button(cx: &Context, group: &Name, user: &User) -> Html {
     let fields = [("name", group.as_str()), ("member", user.username.as_str()), ("remove", "yes")];
     cx.post_button(PATH, &fields, "slim", html! { "Remove" span.unseen { " " (ui::text(&user.username)) } })
 }
@@ -114,7 +114,7 @@ fn patch(cx: &Context, group: &Name, user: &User) -> UserPatch {
 }
 
 /// Renders the risky previews, if there are any. Fails if any of the changes would be refused.
-async fn risks(cx: &Context, changes: &[(&Arc<User>, UserPatch)]) -> Result<Option<Markup>, ApiError> {
+async fn risks(cx: &Context, changes: &[(&Arc<User>, UserPatch)]) -> Result<Option<Html>, ApiError> {
     let mut risky = Vec::new();
     for (user, patch) in changes {
         let preview = cx.service.preview_update(&cx.caller, user.username.clone(), None, patch.clone().into()).await;

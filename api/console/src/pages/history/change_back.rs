@@ -6,7 +6,7 @@ use flotilla_api::human::past_rules;
 use flotilla_api::service::activity::events::{EventSearch, EventView};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{FieldChange, Filters, Permission, Status, User, UserSpec};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, from_str, from_value};
 
 use super::Query;
@@ -17,7 +17,7 @@ use crate::ui;
 const LEFT_ALONE: [&str; 8] =
     ["password", "home_dir", "filesystem", "edited_fields", "lockout", "directory_entry", "sign_on", "sign_on_subject"];
 
-pub fn links(cx: &Context, event: &EventView) -> Markup {
+pub fn links(cx: &Context, event: &EventView) -> Html {
     let (name, is_update) = (event.object_name.as_str(), event.kind == "user_updated");
     html! {
         @if is_update && cx.may(Verb::UpdateUser) && reversible(event).next().is_some() {

@@ -2,7 +2,7 @@
 
 use flotilla_api::human::change::{ChangeView, rows, setting};
 use flotilla_api::service::activity::events::EventView;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::ui;
 
@@ -10,7 +10,7 @@ const MAX_ROWS: usize = 24;
 const MAX_VALUE_CHARS: usize = 300;
 
 /// Renders at most `limit` differences of an update. A new or deleted record gets one line with its settings.
-pub fn differences(event: &EventView, limit: usize) -> Markup {
+pub fn differences(event: &EventView, limit: usize) -> Html {
     if !event.kind.ends_with("_updated") {
         return settings(event, limit);
     }
@@ -26,12 +26,12 @@ pub fn differences(event: &EventView, limit: usize) -> Markup {
     }
 }
 
-fn settings(event: &EventView, limit: usize) -> Markup {
+fn settings(event: &EventView, limit: usize) -> Html {
     let settings = event.changes.iter().filter(|change| change.field != "status").take(limit).map(setting);
     html! { @if !event.changes.is_empty() { small { (shortened(&Vec::from_iter(settings).join(" · "))) } } }
 }
 
-fn shortened(text: &str) -> Markup {
+fn shortened(text: &str) -> Html {
     let start = format!("{text:.MAX_VALUE_CHARS$}");
     html! { (ui::text(&start)) @if start.len() < text.len() { "…" } }
 }

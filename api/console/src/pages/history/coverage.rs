@@ -1,7 +1,7 @@
 //! Says how far an answer reaches and what it may lack, so that an empty one is not mistaken for proof.
 
 use flotilla_api::service::activity::events::MissingEvents;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::context::Context;
 use crate::ui::{self, Icon};
@@ -14,12 +14,12 @@ pub struct Coverage {
     /// Whether newer events are on an earlier page.
     pub is_continued: bool,
     pub missing: Vec<MissingEvents>,
-    pub warnings: Vec<Markup>,
+    pub warnings: Vec<Html>,
 }
 
 impl Coverage {
     pub fn new(cx: &Context, from_time: u64) -> Coverage {
-        let lag = (!cx.caller.has_quorum()).then(|| "Without a quorum, the newest events may be missing.".render());
+        let lag = (!cx.caller.has_quorum()).then(|| "Without a quorum, the newest events may be missing.".to_html());
         let warnings = Vec::from_iter(lag);
         Coverage { reach: Some(from_time), is_cut: false, is_continued: false, missing: Vec::new(), warnings }
     }
@@ -34,7 +34,7 @@ impl Coverage {
     }
 
     /// Renders an empty result. It gets the title `proven` only if nothing can be missing.
-    pub fn nothing_found(&self, proven: &str) -> Markup {
+    pub fn nothing_found(&self, proven: &str) -> Html {
         if self.is_cut {
             ui::empty(Icon::Clock, "Nothing found so far", "The search has not finished.", "")
         } else if !self.missing.is_empty() || !self.warnings.is_empty() {
@@ -44,7 +44,7 @@ impl Coverage {
         }
     }
 
-    pub fn footer(&self, buttons: impl Render) -> Markup {
+    pub fn footer(&self, buttons: impl ToHtml) -> Html {
         let gaps = self.missing.iter().filter(|gap| gap.first > 1).map(describe);
         html! {
             footer.small.coverage {
@@ -57,7 +57,7 @@ impl Coverage {
         }
     }
 
-    fn describe_reach(&self) -> Markup {
+    fn describe_reach(&self) -> Html {
         let expired = self.missing.iter().find(|gap| gap.first == 1);
         html! {
             @match self.reach {
@@ -75,7 +75,7 @@ impl Coverage {
     }
 }
 
-fn describe(gap: &MissingEvents) -> Markup {
+fn describe(gap: &MissingEvents) -> Html {
     html! {
         "Events from " (ui::time(gap.from_time)) " to " (ui::time(gap.until_time))
         @if gap.is_lost_period() { " were lost in a restore or recovery." }

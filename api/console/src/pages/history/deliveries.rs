@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_api::service::activity::events::EventView;
 use flotilla_model::AutomationSpec;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::entry::{detail, number, username};
 use crate::ui;
@@ -47,7 +47,7 @@ impl Deliveries {
     }
 
     /// Renders what automations have done for one event.
-    pub fn notes(&self, event: &EventView) -> Markup {
+    pub fn notes(&self, event: &EventView) -> Html {
         let mut earlier = event;
         let mut sentences = Vec::new();
         for step in self.of(event) {
@@ -60,7 +60,7 @@ impl Deliveries {
     }
 
     /// Renders how many files of a folded run are delivered.
-    pub fn summary(&self, run: &[EventView]) -> Markup {
+    pub fn summary(&self, run: &[EventView]) -> Html {
         let count =
             |is_meant: fn(&EventView) -> bool| run.iter().filter(|one| self.of(one).iter().any(is_meant)).count();
         let delivered = count(is_delivery);
@@ -134,7 +134,7 @@ fn is_move_of(step: &EventView, outcome: &EventView) -> bool {
 }
 
 /// `is_named` says that the sentence before has named the same automation.
-fn sentence(step: &EventView, is_named: bool) -> Markup {
+fn sentence(step: &EventView, is_named: bool) -> Html {
     let copied_to = step.details.get("copied_to");
     let moved_to = step.details.get("moved_to");
 

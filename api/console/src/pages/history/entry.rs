@@ -7,7 +7,7 @@ use flotilla_api::human::size;
 use flotilla_api::service::activity::events::EventView;
 use flotilla_cluster::login_monitor::RefusedLogin;
 use flotilla_model::NodeId;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{change_back, changes, file_entry, sentences};
 use crate::context::Context;
@@ -16,9 +16,9 @@ use crate::ui::{self, Icon, Tone};
 
 pub struct Entry {
     pub at: u64,
-    pub mark: Markup,
-    pub sentence: Markup,
-    pub notes: Markup,
+    pub mark: Html,
+    pub sentence: Html,
+    pub notes: Html,
 }
 
 impl Entry {
@@ -44,7 +44,7 @@ impl Entry {
     }
 
     /// Puts further notes before the entry's own.
-    pub fn with_notes(self, notes: Markup) -> Entry {
+    pub fn with_notes(self, notes: Html) -> Entry {
         Entry { notes: html! { (notes) (self.notes) }, ..self }
     }
 
@@ -92,7 +92,7 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
 }
 
 /// Renders the job, or the client's address and protocol if the event has one. Only logins over SSH name no protocol.
-pub fn origin(event: &EventView) -> Option<Markup> {
+pub fn origin(event: &EventView) -> Option<Html> {
     let name = event.details.get("protocol").map_or("SFTP", String::as_str);
     if let Some(job) = job(name) {
         return Some(html! { "Done by " (job) });
@@ -107,7 +107,7 @@ pub fn origin(event: &EventView) -> Option<Markup> {
 }
 
 /// Renders a protocol's name, and whether FTP used TLS if that is known.
-pub fn protocol(name: &str, tls: Option<bool>) -> Markup {
+pub fn protocol(name: &str, tls: Option<bool>) -> Html {
     html! { (ui::text(name)) @if let Some(tls) = tls { @if tls { " with TLS" } @else { " without TLS" } } }
 }
 
@@ -118,12 +118,12 @@ pub fn negotiated<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<String
 }
 
 /// Renders enough of a fingerprint to tell a user's keys apart.
-fn short_fingerprint(key: &str) -> Markup {
+fn short_fingerprint(key: &str) -> Html {
     html! { span title=(ui::visible(key)) { (ui::code(format_args!("{key:.17}…"))) } }
 }
 
 /// Begins a sentence with the event's user and a verb, or with the verb alone.
-pub fn subject(cx: &Context, event: &EventView, verb: &str, names_user: bool) -> Markup {
+pub fn subject(cx: &Context, event: &EventView, verb: &str, names_user: bool) -> Html {
     html! {
         @if names_user { (cx.user_link(username(event))) " " (verb) }
         @else { (ui::sentence(verb).trim_end_matches('.')) }
@@ -131,7 +131,7 @@ pub fn subject(cx: &Context, event: &EventView, verb: &str, names_user: bool) ->
 }
 
 /// Renders the name of the node with this id, or of the node of the session with this id.
-pub fn node(cx: &Context, id: &str) -> Markup {
+pub fn node(cx: &Context, id: &str) -> Html {
     let node = id.split('-').next().and_then(|number| number.parse().ok());
     node.map_or_else(|| html! { "another node" }, |node| ui::text(cx.service.node_name(NodeId(node))))
 }
@@ -146,7 +146,7 @@ pub fn method(method: &str) -> &'static str {
 }
 
 /// Renders the event's reason or error as a sentence, if it has one.
-pub fn reason(event: &EventView) -> Markup {
+pub fn reason(event: &EventView) -> Html {
     let reason = event.details.get("reason").or(event.details.get("error")).filter(|reason| !reason.is_empty());
     html! { @if let Some(reason) = reason { (ui::text(ui::sentence(reason))) " " } }
 }

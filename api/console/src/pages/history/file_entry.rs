@@ -3,7 +3,7 @@
 use flotilla_api::human::event::{file_words, is_move_to_folder};
 use flotilla_api::human::size;
 use flotilla_api::service::activity::events::EventView;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::deliveries::is_delivery;
 use super::entry::{Entry, detail, number, origin, reason, subject, username};
@@ -54,7 +54,7 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
 }
 
 /// Renders the link to the life of the file that an automation has copied or moved, if the event is such an outcome.
-pub fn delivered_file(cx: &Context, event: &EventView) -> Markup {
+pub fn delivered_file(cx: &Context, event: &EventView) -> Html {
     html! {
         @if is_delivery(event) && cx.path != "/history/file" {
             a href=(life_url(event, detail(event, "path"))) { "Follow the file" }
@@ -129,7 +129,7 @@ fn folder(event: &EventView) -> &str {
     event.object_name.rsplit_once('/').map(|(folder, _)| folder).filter(|folder| !folder.is_empty()).unwrap_or("/")
 }
 
-fn mark(event: &EventView) -> Markup {
+fn mark(event: &EventView) -> Html {
     match event.kind.as_str() {
         "upload" => html! { span.mark.up { (Icon::Up) } },
         "download" => html! { span.mark.down { (Icon::Down) } },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::human::link;
 use flotilla_api::service::activity::events::EventSearch;
 use flotilla_api::{ApiError, Verb};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::reports::prompt;
 use super::{PAGE_EVENTS, Query, Timeline, heading};
@@ -50,18 +50,18 @@ pub fn url(id_or_label: &str) -> String {
 }
 
 /// Renders the newest events of the links with this id or label, if there are such links.
-pub async fn card(cx: &Context, typed: &str, limit: usize) -> Markup {
+pub async fn card(cx: &Context, typed: &str, limit: usize) -> Html {
     if !cx.may(Verb::ReadEvents) {
-        return Markup::default();
+        return Html::default();
     }
 
     match timeline(cx, typed, limit).await {
         Ok(timeline) => ui::card("Links", html! { a href=(url(typed)) { "Open in History" } }, timeline.render("")),
-        Err(_) => Markup::default(),
+        Err(_) => Html::default(),
     }
 }
 
-async fn events(cx: &Context, typed: &str) -> Result<Markup, ApiError> {
+async fn events(cx: &Context, typed: &str) -> Result<Html, ApiError> {
     if typed.is_empty() {
         return Ok(prompt(
             "Paste a link's address",

@@ -8,7 +8,7 @@ use flotilla_api::human::{change, date};
 use flotilla_api::service::activity::events::{DayTotal, EventSearch};
 use flotilla_api::{ApiError, Code};
 use flotilla_archive::DAY_MS;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::coverage::Coverage;
 use super::search::doubt;
@@ -32,7 +32,7 @@ pub async fn file(cx: Arc<Context>) -> Outcome {
     Ok(page(&cx, "The life of one file, over renames and deliveries, and across users.", fields, life(&cx).await))
 }
 
-async fn life(cx: &Context) -> Result<Markup, ApiError> {
+async fn life(cx: &Context) -> Result<Html, ApiError> {
     let path = cx.query("path");
     if path.is_empty() {
         return Ok(prompt(
@@ -48,7 +48,7 @@ async fn life(cx: &Context) -> Result<Markup, ApiError> {
     let mut coverage = Coverage::new(cx, from_time);
     coverage.missing = life.missing;
     coverage.warnings.extend(doubt(cx, &EventSearch { from_time, ..Default::default() }).await);
-    coverage.warnings.extend(life.truncated.then(|| "The file has more events. Search for its name.".render()));
+    coverage.warnings.extend(life.truncated.then(|| "The file has more events. Search for its name.".to_html()));
     let timeline = Timeline { entries: life.events.iter().map(|event| Entry::of(cx, event, true)).collect(), coverage };
     Ok(ui::card(ui::text(path), html! { small { "Oldest first" } }, timeline.render("")))
 }
@@ -63,7 +63,7 @@ pub async fn past_user(cx: Arc<Context>) -> Outcome {
     Ok(page(&cx, "A user's settings as of an earlier time.", fields, past_settings(&cx).await))
 }
 
-async fn past_settings(cx: &Context) -> Result<Markup, ApiError> {
+async fn past_settings(cx: &Context) -> Result<Html, ApiError> {
     let Some(time) = cx.visit.query.parse("time", date::parse_until)? else {
         return Ok(prompt("Name a user and a time", "You will see the settings of that time beside those of today."));
     };
@@ -89,7 +89,7 @@ async fn past_settings(cx: &Context) -> Result<Markup, ApiError> {
 }
 
 /// Renders the settings of then, beside those of now if the caller can see the user.
-fn comparison(then: &BTreeMap<String, String>, now: Option<&BTreeMap<String, String>>) -> Markup {
+fn comparison(then: &BTreeMap<String, String>, now: Option<&BTreeMap<String, String>>) -> Html {
     let value = |fields: &BTreeMap<String, String>, field: &str| {
         let json = fields.get(field).filter(|json| *json != "0" || field == "status");
         change::display(field, &change::parse(json.map_or("", String::as_str)))
@@ -121,7 +121,7 @@ pub async fn totals(cx: Arc<Context>) -> Outcome {
     Ok(page(&cx, "Logins and transfers by day and user.", fields, totals_card(&cx).await))
 }
 
-async fn totals_card(cx: &Context) -> Result<Markup, ApiError> {
+async fn totals_card(cx: &Context) -> Result<Html, ApiError> {
     let mut search = parse_search(cx)?;
     if search.from_time == 0 {
         let end = if search.until_time == 0 { wall_ms() } else { search.until_time };
@@ -147,7 +147,7 @@ async fn totals_card(cx: &Context) -> Result<Markup, ApiError> {
     Ok(ui::card("Totals", html! { small { "Days are in UTC" } }, content))
 }
 
-fn totals_table(cx: &Context, totals: &[DayTotal]) -> Markup {
+fn totals_table(cx: &Context, totals: &[DayTotal]) -> Html {
     let sums = ["Logins", "Uploads", "Uploaded", "Downloads", "Downloaded", "Failures"].map(|title| (title, "n"));
     let rows = html! {
         @for total in totals {
@@ -167,6 +167,6 @@ fn totals_table(cx: &Context, totals: &[DayTotal]) -> Markup {
     ui::table("Totals by day", &[[("Day", ""), ("User", "")].as_slice(), &sums].concat(), rows)
 }
 
-pub(super) fn prompt(title: &str, text: &str) -> Markup {
+pub(super) fn prompt(title: &str, text: &str) -> Html {
     html! { section.card.lone { (ui::empty(Icon::Find, title, text, "")) } }
 }

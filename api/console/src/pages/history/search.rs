@@ -2,7 +2,7 @@
 
 use flotilla_api::ApiError;
 use flotilla_api::service::activity::events::{EventCursor, EventPage, EventSearch, PageOptions, Position};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::coverage::Coverage;
 use super::entry::number;
@@ -88,7 +88,7 @@ impl Query {
 }
 
 /// Returns a warning if a failed node may have lost file events of the search's user and times.
-pub async fn doubt(cx: &Context, search: &EventSearch) -> Option<Markup> {
+pub async fn doubt(cx: &Context, search: &EventSearch) -> Option<Html> {
     let doubts = EventSearch { username: search.username.clone(), from_time: search.from_time, ..Default::default() };
     let page = Query::new(doubts, IN_DOUBT, MAX_DOUBTS).read(cx).await.ok();
     let mut events = page.iter().flat_map(|page| &page.events);

@@ -4,13 +4,13 @@ use flotilla_api::human::event::{actor, template};
 use flotilla_api::human::size;
 use flotilla_api::service::activity::events::EventView;
 use flotilla_model::AccountId;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::entry::{detail, node, number, username};
 use crate::context::Context;
 use crate::ui::{self, Icon, Tone};
 
-pub fn of(cx: &Context, event: &EventView) -> Markup {
+pub fn of(cx: &Context, event: &EventView) -> Html {
     html! {
         @for (position, part) in template(&event.kind, detail(event, "outcome")).split(['{', '}']).enumerate() {
             @if position % 2 == 0 { (part) } @else { (placeholder(cx, event, part)) }
@@ -18,7 +18,7 @@ pub fn of(cx: &Context, event: &EventView) -> Markup {
     }
 }
 
-fn placeholder(cx: &Context, event: &EventView, name: &str) -> Markup {
+fn placeholder(cx: &Context, event: &EventView, name: &str) -> Html {
     match name {
         "actor" => ui::text(actor(&event.actor)),
         "user" => cx.user_link(username(event)),
@@ -34,26 +34,26 @@ fn placeholder(cx: &Context, event: &EventView, name: &str) -> Markup {
             None => html! { "with the number " (ui::text(&event.object_name)) },
         },
         "kind" => ui::code(&event.kind),
-        "type" => event.object_type.replace("api_", "API ").render(),
+        "type" => event.object_type.replace("api_", "API ").to_html(),
         "changed_how" => match event.changes.as_slice() {
-            [only] if only.field == "status" => if only.after == "1" { "enabled" } else { "disabled" }.render(),
-            _ => "changed".render(),
+            [only] if only.field == "status" => if only.after == "1" { "enabled" } else { "disabled" }.to_html(),
+            _ => "changed".to_html(),
         },
         "since" => ui::time(number(event, name)),
-        "size" | "bytes" => size::display(number(event, name)).render(),
-        "files" | "records" => ui::plural(number(event, name), name.trim_end_matches('s')).render(),
-        "calls" => ui::plural(number(event, "count"), "hook call").render(),
+        "size" | "bytes" => size::display(number(event, name)).to_html(),
+        "files" | "records" => ui::plural(number(event, name), name.trim_end_matches('s')).to_html(),
+        "calls" => ui::plural(number(event, "count"), "hook call").to_html(),
         "root" | "from" | "to" | "moved_to" | "copied_to" => ui::code(detail(event, name)),
         _ => ui::text(detail(event, name)),
     }
 }
 
 /// Renders a link's id, which leads to the link's events.
-pub fn link(id: &str) -> Markup {
+pub fn link(id: &str) -> Html {
     html! { a href=(super::link::url(id)) { (ui::code(id)) } }
 }
 
-pub fn mark(event: &EventView) -> Markup {
+pub fn mark(event: &EventView) -> Html {
     if event.kind == "link_refused" {
         return ui::mark(Tone::Bad, Icon::Bad);
     }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use flotilla_api::service::activity::events::EventView;
 use flotilla_cluster::login_monitor::RefusedLogin;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::coverage::Coverage;
 use super::deliveries::{Deliveries, remove_job_sessions};
@@ -61,7 +61,7 @@ impl Timeline {
     }
 
     /// Renders the content of a card, with `buttons` in its footer.
-    pub fn render(&self, buttons: impl Render) -> Markup {
+    pub fn render(&self, buttons: impl ToHtml) -> Html {
         let previous_times = std::iter::once(None).chain(self.entries.iter().map(|entry| Some(entry.at)));
         html! {
             @if self.entries.is_empty() {

@@ -1,7 +1,7 @@
 //! The table of permissions by folder.
 
 use flotilla_model::Permission;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{InForce, MAX_ITEMS, rest};
 use crate::ui::{self, Icon};
@@ -16,7 +16,7 @@ const COLUMNS: [(&str, Permission); 5] = [
 
 impl InForce<'_> {
     /// Renders the permissions as the content of a card, if there are any.
-    pub fn permissions(&self) -> Option<Markup> {
+    pub fn permissions(&self) -> Option<Html> {
         let folders = &self.spec.permissions;
         let columns = [[("Folder", "")].as_slice(), &COLUMNS.map(|(title, _)| (title, ""))].concat();
         let rows = html! { @for (folder, held) in folders.iter().take(MAX_ITEMS) { (self.folder_row(folder, held)) } };
@@ -27,7 +27,7 @@ impl InForce<'_> {
         (!folders.is_empty()).then_some(content)
     }
 
-    fn folder_row(&self, folder: &str, held: &[Permission]) -> Markup {
+    fn folder_row(&self, folder: &str, held: &[Permission]) -> Html {
         let has_all = held.contains(&Permission::Any);
         let others = held.iter().filter(|one| COLUMNS.iter().all(|(_, column)| column != *one));
         let others = Vec::from_iter(others.map(|one| one.name())).join(", ");

@@ -6,7 +6,7 @@ use flotilla_api::access::RecordAction;
 use flotilla_api::{Ruling, Verb};
 use flotilla_cluster::login_monitor::RefusedLogin;
 use flotilla_model::RecordKind;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::pages::records;
@@ -54,11 +54,7 @@ pub fn cause(code: &str) -> Cause {
 }
 
 /// Renders the link to the page with the remedy, if there is one and the caller may use it.
-pub fn remedy_button(
-    cx: &Context,
-    username: &str,
-    RefusedLogin { cause, reason, address, .. }: &RefusedLogin,
-) -> Markup {
+pub fn remedy_button(cx: &Context, username: &str, RefusedLogin { cause, reason, address, .. }: &RefusedLogin) -> Html {
     let edit = |label, section| {
         let (verb, url) = form_of(username, Ruling::group_in(reason), section);
         (label, verb, url)
@@ -79,7 +75,7 @@ pub fn remedy_button(
         "wrong_credential" | "no_key_taken" => edit("Change the login", "login"),
         "session_limit" => edit("Change the limit", "limits"),
         "no_session" | "unavailable" => ("Check the cluster", Verb::GetStatus, ui::url("/cluster", &[])),
-        _ => return Markup::default(),
+        _ => return Html::default(),
     };
     html! { @if cx.may(verb) { a.button.slim href=(url) { (label) } } }
 }
@@ -92,7 +88,7 @@ pub fn form_of(username: &str, group: Option<&str>, section: &str) -> (Verb, Str
 }
 
 /// Renders the link to an address's bans and list entries.
-pub fn address_button(cx: &Context, address: IpAddr) -> Markup {
+pub fn address_button(cx: &Context, address: IpAddr) -> Html {
     let url = ui::url("/logins", &[("address", &address.to_string())]);
     html! { @if cx.may(Verb::ListHeldAddresses) { a.button.slim href=(url) { "See the ban" } } }
 }

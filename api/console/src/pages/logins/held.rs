@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::Verb;
 use flotilla_cluster::login_monitor::BannedAddress;
 use flotilla_model::NodeId;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{MAX_ROWS, footer, nothing};
 use crate::context::Context;
@@ -15,9 +15,9 @@ use crate::ui;
 const COLUMNS: [(&str, &str); 6] =
     [("Address", ""), ("Held off", "wide"), ("Node", "wide"), ("Reason", "wide"), ("Until", ""), ("", "n")];
 
-pub async fn card(cx: &Context) -> Markup {
+pub async fn card(cx: &Context) -> Html {
     if !cx.may(Verb::ListHeldAddresses) {
-        return Markup::default();
+        return Html::default();
     }
     let mut report = match cx.service.banned_addresses(&cx.caller, false).await {
         Ok(report) => report,
@@ -36,7 +36,7 @@ pub async fn card(cx: &Context) -> Markup {
     ui::card("Held addresses", "", content)
 }
 
-fn row(cx: &Context, node: NodeId, held: &BannedAddress) -> Markup {
+fn row(cx: &Context, node: NodeId, held: &BannedAddress) -> Html {
     let (address, label) = ([("address", held.source.as_str())], html! { "Release" span.unseen { " " (held.source) } });
     html! {
         tr {

@@ -6,7 +6,7 @@ use flotilla_api::service::AppliedChange;
 use flotilla_api::service::records::bans::parse_range;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{Ban, BanMode, BanSpec, Cidr};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::MAX_ROWS;
 use crate::confirm::Question;
@@ -26,9 +26,9 @@ const MODES: [(&str, &str, &str); 2] = [
     ("safe", "Safe", "Never held after failed logins, and exempt from a wider block."),
 ];
 
-pub async fn card(cx: &Context) -> Markup {
+pub async fn card(cx: &Context) -> Html {
     if !cx.may(Verb::ListBans) {
-        return Markup::default();
+        return Html::default();
     }
     let url = ui::url("/logins/ban", &[("address", cx.query("address"))]);
     let add = html! { @if cx.may(Verb::PutBan) { a.button.slim href=(url) { (Icon::Plus) "Add an address" } } };
@@ -36,7 +36,7 @@ pub async fn card(cx: &Context) -> Markup {
 }
 
 /// Renders the entries that overlap the page's address filter.
-async fn entries(cx: &Context) -> Result<Markup, ApiError> {
+async fn entries(cx: &Context) -> Result<Html, ApiError> {
     let (state, wanted) =
         (cx.service.ban_lists(&cx.caller, false).await?, parse_range("address", cx.query("address")).ok());
     let overlaps =
@@ -54,7 +54,7 @@ async fn entries(cx: &Context) -> Result<Markup, ApiError> {
     })
 }
 
-fn row(cx: &Context, entry: &Ban) -> Markup {
+fn row(cx: &Context, entry: &Ban) -> Html {
     let (address, revision) = (entry.range.to_string(), entry.revision.to_string());
     let (fields, label) =
         ([("address", &*address), ("revision", &revision)], html! { "Remove" span.unseen { " " (address) } });

@@ -8,7 +8,7 @@ use flotilla_api::sources::dumps::{
     DumpInput, Dumps, LoadMode, LoadOptions, LoadOutcome, MAX_DUMP_BYTES, ScanAfterLoad, SectionCounts, SftpgoOptions,
 };
 use flotilla_api::{ApiError, Code};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::LOAD;
 use crate::context::Context;
@@ -24,7 +24,7 @@ const MODES: &[(&str, &str, &str)] = &[
 ];
 const SCANS: &[(&str, &str)] = &[("", "No scan"), ("quota", "Users with a quota"), ("all", "All users in the dump")];
 
-pub fn card(cx: &Context, error: Option<&ApiError>) -> Markup {
+pub fn card(cx: &Context, error: Option<&ApiError>) -> Html {
     let defaults = Fields::from_iter([("mode", "skip")]);
     let form = Form::new(if error.is_some() { &cx.form } else { &defaults }, error);
     let file_hint = format!("From SFTPGo or Flotilla, up to {} MiB.", MAX_DUMP_BYTES >> 20);
@@ -51,7 +51,7 @@ pub fn card(cx: &Context, error: Option<&ApiError>) -> Markup {
     ui::card("Load a dump", "", content)
 }
 
-fn problem(error: &ApiError) -> Markup {
+fn problem(error: &ApiError) -> Html {
     let text = html! {
         b { @if error.definite { "Nothing was loaded." } @else { "Some or all of the dump may be loaded." } }
         " " (ui::text(ui::sentence(&error.message))) " Choose the file again to retry."
@@ -100,7 +100,7 @@ fn options(form: &Fields) -> Result<LoadOptions, ApiError> {
     Ok(LoadOptions { mode, scan, home: form.get("home").trim().to_owned(), sftpgo: SftpgoOptions::default() })
 }
 
-fn result(cx: &Context, outcome: &LoadOutcome) -> Markup {
+fn result(cx: &Context, outcome: &LoadOutcome) -> Html {
     let text = match outcome.sections.as_deref() {
         None => "The dump is loaded. This form was sent before, so nothing was written again.",
         Some([]) => "The dump has no records, so nothing has changed.",
@@ -127,7 +127,7 @@ fn result(cx: &Context, outcome: &LoadOutcome) -> Markup {
     }
 }
 
-fn counts(sections: &[SectionCounts]) -> Markup {
+fn counts(sections: &[SectionCounts]) -> Html {
     let rows = html! {
         @for SectionCounts { kind, created, replaced, skipped } in sections {
             @let title = format!("{}s", kind.word()).replace("ip_list_entrys", "listed addresses");

@@ -1,7 +1,7 @@
 //! The card "Needs attention", which lists concerns by their weight.
 
 use flotilla_api::{ApiError, Code};
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::context::Context;
 use crate::ui::{self, Icon, Tone};
@@ -15,8 +15,8 @@ pub(super) type Finding = Result<Vec<Concern>, ApiError>;
 /// One line of the card.
 pub(super) struct Concern {
     tone: Tone,
-    title: Markup,
-    detail: Markup,
+    title: Html,
+    detail: Html,
     /// The label and the address of the line's button.
     button: (&'static str, String),
     /// The number of concerns that the line stands for.
@@ -24,8 +24,8 @@ pub(super) struct Concern {
 }
 
 impl Concern {
-    pub fn new(tone: Tone, title: impl Render, detail: impl Render, button: (&'static str, String)) -> Concern {
-        Concern { tone, title: title.render(), detail: detail.render(), button, count: 1 }
+    pub fn new(tone: Tone, title: impl ToHtml, detail: impl ToHtml, button: (&'static str, String)) -> Concern {
+        Concern { tone, title: title.to_html(), detail: detail.to_html(), button, count: 1 }
     }
 }
 
@@ -42,7 +42,7 @@ pub(super) fn fold(all: impl Iterator<Item = Concern>, count: usize, kind: &str,
 }
 
 /// Renders the card, unless every call was forbidden.
-pub(super) fn card(cx: &Context, findings: impl Iterator<Item = Finding>) -> Option<Markup> {
+pub(super) fn card(cx: &Context, findings: impl Iterator<Item = Finding>) -> Option<Html> {
     let allowed =
         Vec::from_iter(findings.filter(|found| !matches!(found, Err(error) if error.code == Code::Forbidden)));
     let failure = allowed.iter().find_map(|found| found.as_ref().err());
@@ -59,22 +59,22 @@ pub(super) fn card(cx: &Context, findings: impl Iterator<Item = Finding>) -> Opt
     (!allowed.is_empty()).then_some(card)
 }
 
-fn all_clear(cx: &Context) -> Markup {
+fn all_clear(cx: &Context) -> Html {
     if !cx.caller.has_quorum() {
         return ui::empty(Icon::Warn, "The quorum is lost", "This node knows of no other problem.", "");
     }
     ui::empty(Icon::Ok, "Nothing needs attention", "Refused users, full homes and stuck work appear here.", "")
 }
 
-impl Render for Concern {
-    fn render(&self) -> Markup {
+impl ToHtml for Concern {
+    fn append_html_to(&self, output: &mut maud::Output) {
         let icon = if self.tone == Tone::Soft { Icon::Clock } else { self.tone.icon() };
-        html! {
+        output.push(html! {
             li {
                 (ui::mark(self.tone, icon))
                 div { (self.title) small { (self.detail) } }
                 a.button.slim href=(self.button.1) { (self.button.0) }
             }
-        }
+        });
     }
 }

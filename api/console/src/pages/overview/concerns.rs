@@ -7,7 +7,7 @@ use flotilla_api::service::nodes::monitor::{Certificate, MountFlaw, NodeActivity
 use flotilla_api::service::records::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
 use flotilla_api::{ApiError, Verb};
 use flotilla_proto::admin::v1::Automation;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::Facts;
 use super::attention::{Concern, Finding, fold};
@@ -227,7 +227,7 @@ fn nodes(nodes: &[NodeActivity]) -> Vec<Concern> {
     kinds.into_iter().flat_map(lines).collect()
 }
 
-fn of_cluster(tone: Tone, title: Markup, detail: impl Render) -> Concern {
+fn of_cluster(tone: Tone, title: Html, detail: impl ToHtml) -> Concern {
     Concern::new(tone, title, detail, ("Details", ui::url("/cluster", &[])))
 }
 
@@ -270,12 +270,12 @@ fn mount_flaws(node: &NodeActivity) -> impl Iterator<Item = Concern> {
     })
 }
 
-fn full_disk(kind: &str, name: Markup, space: Space) -> Option<Concern> {
+fn full_disk(kind: &str, name: Html, space: Space) -> Option<Concern> {
     let title = html! { (kind) " " b { (name) } " is " (space.used_percent()) " % full" };
     space.is_nearly_full().then(|| of_cluster(Tone::Warn, title, format!("{} free", size::display(space.free_bytes))))
 }
 
-fn ending(node: &Markup, certificate: &Certificate) -> Option<Concern> {
+fn ending(node: &Html, certificate: &Certificate) -> Option<Concern> {
     let Certificate { name, expires_at, .. } = certificate;
     let title = html! { "The " (name) " certificate of " b { (node) } " " (expires(*expires_at)) };
     certificate.ends_soon(wall_ms()).then(|| of_cluster(Tone::Warn, title, ui::time(*expires_at)))

@@ -2,7 +2,7 @@
 
 use flotilla_api::Verb;
 use flotilla_api::service::nodes::monitor::{Interval, Rates, Span};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Facts;
 use crate::context::Context;
@@ -12,7 +12,7 @@ use crate::ui::{self, chart};
 /// The number of past intervals in a sparkline.
 const SPARK_INTERVALS: usize = 30;
 
-pub(super) fn card(cx: &Context, facts: &Facts) -> Markup {
+pub(super) fn card(cx: &Context, facts: &Facts) -> Html {
     html! {
         section.card.figures aria-label="Figures" {
             (sessions(cx, facts)) (rate(facts, true)) (rate(facts, false)) (refusals(cx, facts))
@@ -21,7 +21,7 @@ pub(super) fn card(cx: &Context, facts: &Facts) -> Markup {
 }
 
 /// Renders a figure. `value` is its number and its unit.
-fn figure(title: &str, value: Option<(String, String)>, spark: Markup, note: &str) -> Markup {
+fn figure(title: &str, value: Option<(String, String)>, spark: Html, note: &str) -> Html {
     html! {
         div {
             p.small { (title) }
@@ -35,13 +35,13 @@ fn figure(title: &str, value: Option<(String, String)>, spark: Markup, note: &st
 }
 
 /// Draws a figure's last minutes, up to its `current` value.
-fn spark(facts: &Facts, class: &str, current: Option<u64>, of: impl Fn(Interval) -> u64) -> Markup {
+fn spark(facts: &Facts, class: &str, current: Option<u64>, of: impl Fn(Interval) -> u64) -> Html {
     let points = facts.traffic().map(|traffic| traffic.points(Span::QuarterHour)).unwrap_or_default();
     let recent = &points[points.len().saturating_sub(SPARK_INTERVALS)..];
     chart::spark(class, &Vec::from_iter(recent.iter().map(|point| of(point.sum)).chain(current)))
 }
 
-fn sessions(cx: &Context, facts: &Facts) -> Markup {
+fn sessions(cx: &Context, facts: &Facts) -> Html {
     let (count, note) = match (&facts.sessions, &facts.status) {
         // Without a quorum, the log cannot record that sessions have ended.
         _ if !cx.caller.has_quorum() => (None, "without a quorum".to_owned()),
@@ -53,7 +53,7 @@ fn sessions(cx: &Context, facts: &Facts) -> Markup {
     figure("Sessions", value, spark(facts, "soft", count, |past| past.sessions), &note)
 }
 
-fn rate(facts: &Facts, is_upload: bool) -> Markup {
+fn rate(facts: &Facts, is_upload: bool) -> Html {
     let (title, class) = if is_upload { ("Uploads", "up") } else { ("Downloads", "down") };
     let of = |rates: Rates| if is_upload { rates.upload } else { rates.download };
     let running = || facts.transfers().filter(|(_, one)| one.transfer.upload == is_upload);
@@ -74,7 +74,7 @@ fn coverage(facts: &Facts) -> Option<String> {
     (known < nodes.len()).then(|| format!("from {known} of {}", ui::plural(nodes.len(), "node")))
 }
 
-fn refusals(cx: &Context, facts: &Facts) -> Markup {
+fn refusals(cx: &Context, facts: &Facts) -> Html {
     let Some(traffic) = facts.traffic() else {
         return html! { @if cx.may(Verb::ListRefusedLogins) { (refused_users(facts)) } };
     };
@@ -86,7 +86,7 @@ fn refusals(cx: &Context, facts: &Facts) -> Markup {
 }
 
 /// Counts users instead of attempts, for a caller who may not see the totals of all users.
-fn refused_users(facts: &Facts) -> Markup {
+fn refused_users(facts: &Facts) -> Html {
     let users = facts.refused.as_ref().ok().and_then(Option::as_ref);
     let value = users.map(|users| (ui::count(users.len()), "in 1 h".to_owned()));
     let back = users.map(|users| users.iter().filter(|user| user.has_logged_in_since).count());

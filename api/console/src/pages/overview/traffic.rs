@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use flotilla_api::clock::wall_ms;
 use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer, Rates, Span, Traffic, TrafficPoint};
 use flotilla_cluster::report::INTERVALS;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Facts;
 use crate::context::Context;
@@ -17,7 +17,7 @@ const MAX_TRANSFERS: usize = 5;
 const COLUMNS: [(&str, &str); 6] =
     [("User", ""), ("File", ""), ("Node", "wide"), ("Moved", "n wide"), ("Trend", "n wide"), ("Rate", "n")];
 
-pub(super) fn chart_card(cx: &Context, facts: &Facts) -> Option<Markup> {
+pub(super) fn chart_card(cx: &Context, facts: &Facts) -> Option<Html> {
     let (traffic, current) = (facts.traffic()?, facts.status.as_ref().ok()?.activity.rates());
     let chosen = Span::parse(cx.query("period")).unwrap_or_default();
     let tabs = PERIODS.map(|(label, span)| (label, cx.url_with(&[("period", span.name())]), span == chosen));
@@ -40,7 +40,7 @@ fn finest_points(traffic: &Traffic, chosen: Span) -> &[TrafficPoint] {
     traffic.points(Span::ALL.into_iter().find(fits).unwrap_or(chosen))
 }
 
-fn plot(past: &[TrafficPoint], current: Option<Rates>) -> Markup {
+fn plot(past: &[TrafficPoint], current: Option<Rates>) -> Html {
     let Some(current) = current.filter(|_| !past.is_empty()) else {
         return ui::empty(Icon::Clock, "No figures yet", "The chart begins ten seconds after a node's start.", "");
     };
@@ -58,7 +58,7 @@ fn plot(past: &[TrafficPoint], current: Option<Rates>) -> Markup {
     }
 }
 
-pub(super) fn transfers_card(cx: &Context, facts: &Facts) -> Markup {
+pub(super) fn transfers_card(cx: &Context, facts: &Facts) -> Html {
     let mut all = Vec::from_iter(facts.transfers());
     all.sort_by_key(|(_, one)| Reverse(one.rate));
     let link = html! {
@@ -78,7 +78,7 @@ pub(super) fn transfers_card(cx: &Context, facts: &Facts) -> Markup {
     ui::card("Fastest transfers", link, content)
 }
 
-fn row(cx: &Context, session: &LiveSession, one: &MeteredTransfer) -> Markup {
+fn row(cx: &Context, session: &LiveSession, one: &MeteredTransfer) -> Html {
     html! {
         tr {
             td { (cx.user_link(session.session.username.as_str())) }

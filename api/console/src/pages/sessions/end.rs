@@ -9,7 +9,7 @@ use flotilla_api::service::nodes::monitor::LiveSession;
 use flotilla_api::{ApiError, Code};
 use flotilla_model::SessionId;
 use futures::{StreamExt, TryStreamExt, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::confirm::Question;
 use crate::context::Context;
@@ -22,7 +22,7 @@ const MAX_CONCURRENT: usize = 32;
 const NONE_LEFT: &str = "No such session is open any more.";
 
 /// Renders a button for the sessions that `selection` names: an `id` or a `user`.
-pub(super) fn button(cx: &Context, selection: (&str, &str), label: Markup) -> Markup {
+pub(super) fn button(cx: &Context, selection: (&str, &str), label: Html) -> Html {
     let origin = if cx.path == "/user" { ("from_user", cx.query("name")) } else { ("filter", cx.query("user")) };
     cx.post_button("/sessions/end", &[selection, origin], "slim", label)
 }
@@ -73,7 +73,7 @@ async fn ask(cx: &Context) -> Outcome {
     }))
 }
 
-fn consequences(sessions: &[LiveSession], left_out: usize) -> Markup {
+fn consequences(sessions: &[LiveSession], left_out: usize) -> Html {
     let transfers: Option<usize> = sessions.iter().map(|row| row.transfers.as_ref().map(Vec::len)).sum();
     html! {
         p {

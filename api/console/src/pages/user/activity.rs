@@ -9,7 +9,7 @@ use flotilla_api::{ApiError, Protocol, Verb};
 use flotilla_archive::DAY_MS;
 use flotilla_cluster::login_monitor::RefusedLogin;
 use flotilla_model::{Activity, FileStatus, State, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::edit_url;
 use crate::context::Context;
@@ -27,7 +27,7 @@ pub struct RecentActivity {
     /// The refused logins, newest first.
     refusals: Vec<RefusedLogin>,
     /// The reason why refused logins may be missing.
-    refusals_warning: Option<Markup>,
+    refusals_warning: Option<Html>,
     failed_upload: Option<EventView>,
     /// Whether the file of `failed_upload` has arrived since.
     has_arrived: bool,
@@ -59,12 +59,12 @@ impl RecentActivity {
     }
 
     /// Renders the newest problem with its remedy. One that a success has followed is grey, and goes after a day.
-    pub fn problem(&self, cx: &Context, state: &State, user: &User, last: &Activity) -> Markup {
+    pub fn problem(&self, cx: &Context, state: &State, user: &User, last: &Activity) -> Html {
         html! { (self.ban(cx, state)) (self.last_problem(cx, user, last)) }
     }
 
     /// Renders a notice if an address that the user came from is refused now. Such a refusal bears no user's name.
-    fn ban(&self, cx: &Context, state: &State) -> Markup {
+    fn ban(&self, cx: &Context, state: &State) -> Html {
         let protocol = Protocol::of_name;
         let refused = self.refusals.first().map(|login| (login.address, protocol(login.protocol())));
         let mut logins = self.events.iter().flat_map(|found| &found.page.events).filter(|it| it.is_login());
@@ -79,7 +79,7 @@ impl RecentActivity {
         ui::notice(Tone::Bad, text, logins::address_button(cx, address))
     }
 
-    fn last_problem(&self, cx: &Context, user: &User, last: &Activity) -> Markup {
+    fn last_problem(&self, cx: &Context, user: &User, last: &Activity) -> Html {
         let refusal = self.refusals.first().map(|login| Problem::of_refusal(cx, user, login, last));
         let upload = self.failed_upload.as_ref().map(|event| Problem::of_upload(cx, event, last, self.has_arrived));
         let problems = refusal.into_iter().chain(upload).filter(|one| one.at >= user.created_at);
@@ -88,9 +88,9 @@ impl RecentActivity {
         worst.map(|problem| problem.notice(user)).unwrap_or_default()
     }
 
-    pub fn timeline_card(self, cx: &Context, name: &str) -> Markup {
+    pub fn timeline_card(self, cx: &Context, name: &str) -> Html {
         if !cx.may(Verb::ReadEvents) {
-            return Markup::default();
+            return Html::default();
         }
         let kind = cx.query("kind");
         let has_logins = ["", "logins"].contains(&kind);
@@ -140,10 +140,10 @@ fn remove_routine_sessions(events: &mut Vec<EventView>) {
 /// A refused login or a failed upload.
 struct Problem<'a> {
     at: u64,
-    title: Markup,
+    title: Html,
     reason: &'a str,
     remedy: &'static str,
-    button: Markup,
+    button: Html,
     /// A sentence about a later success.
     success: Option<&'static str>,
 }
@@ -191,7 +191,7 @@ impl<'a> Problem<'a> {
         Problem { at: event.timestamp, title, reason, remedy, button, success }
     }
 
-    fn notice(self, user: &User) -> Markup {
+    fn notice(self, user: &User) -> Html {
         let text = html! {
             b { (self.title) } " (" (ui::time(self.at)) "). " (ui::text(ui::sentence(self.reason))) " "
             (self.success.unwrap_or(self.remedy))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{State, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::failure;
@@ -12,10 +12,10 @@ use crate::fields::Fields;
 use crate::reply::{Outcome, Page};
 use crate::ui::{self, Form, Tone};
 
-pub fn card(cx: &Context, state: &State, user: &User) -> Markup {
+pub fn card(cx: &Context, state: &State, user: &User) -> Html {
     let binding = state.binding(&user.username).map(|row| cx.service.describe_binding(state, row));
     if !cx.may(Verb::ListBindings) || (binding.is_none() && !cx.service.has_portal_sign_on()) {
-        return Markup::default();
+        return Html::default();
     }
 
     let url = ui::url("/user/binding", &[("name", user.username.as_str())]);

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use flotilla_api::service::activity::links::links_of;
 use flotilla_model::{State, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::reply::Outcome;
 use crate::ui;
 
-pub fn card(cx: &Context, state: &State, user: &User) -> Markup {
+pub fn card(cx: &Context, state: &State, user: &User) -> Html {
     let (name, links) = (user.username.as_str(), links_of(state, user));
     let content = html! { ul.list { @for link in links.iter().rev() {
         li {

@@ -9,7 +9,7 @@ use flotilla_api::human::settings::login_methods;
 use flotilla_api::human::{date, protocols, size};
 use flotilla_model::{KeyFingerprint, Protocol, Setup, State, User};
 use http::uri::Authority;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
@@ -27,7 +27,7 @@ struct Connection {
     /// Each host key's label and fingerprint.
     host_keys: Vec<(String, String)>,
     /// What the admin must know about the address.
-    note: Markup,
+    note: Html,
 }
 
 impl Connection {
@@ -71,7 +71,7 @@ impl Connection {
         Connection { sftp: has_ssh.then_some(sftp), ftps, portal, setup, host_keys: host_keys.collect(), note }
     }
 
-    fn ways(&self, name: &str) -> Markup {
+    fn ways(&self, name: &str) -> Html {
         html! {
             @if let Some((host, port)) = &self.sftp { code.command { (command(name, host, *port)) } }
             @if let Some((host, port, tls)) = &self.ftps { p.under[self.sftp.is_some()] {
@@ -88,7 +88,7 @@ impl Connection {
     }
 }
 
-pub async fn card(cx: &Context, state: &State, user: &User) -> Markup {
+pub async fn card(cx: &Context, state: &State, user: &User) -> Html {
     let (name, connection) = (user.username.as_str(), Connection::read(cx, state, user).await);
     let link = html! { a href=(ui::url("/user/sheet", &[("name", name)])) { "Whole sheet" } };
     ui::card("For the partner", link, html! { div.pad { (connection.ways(name)) } })
@@ -127,11 +127,11 @@ fn may_use(user: &User, protocol: Protocol) -> bool {
     is_granted && !protocol.is_in(&user.filters.denied_protocols)
 }
 
-fn line(label: &str, value: impl ToString) -> Markup {
+fn line(label: &str, value: impl ToString) -> Html {
     html! { div.line { span.soft { (ui::text(label)) ": " } (ui::text(value.to_string())) } }
 }
 
-fn login(state: &State, user: &User) -> Markup {
+fn login(state: &State, user: &User) -> Html {
     let (methods, times) = (&user.filters.denied_login_methods, display_access_times(&user.rules.access_times));
     let with_code = protocols::list("and", |one| may_use(user, one) && state.needs_code(user, one.filter_name()));
     html! {
@@ -146,7 +146,7 @@ fn login(state: &State, user: &User) -> Markup {
 }
 
 /// Lists the folders with an entry, and the mounts.
-fn folders(user: &User) -> Markup {
+fn folders(user: &User) -> Html {
     let mounts = user.rules.mounts.iter().map(|mount| &mount.virtual_path);
     let allowed = |path: &str| {
         let mut held = flotilla_model::rights::rights_in(&user.permissions, path.as_bytes()).to_vec();
@@ -173,14 +173,14 @@ fn folders(user: &User) -> Markup {
     }
 }
 
-fn limits(user: &User) -> Markup {
+fn limits(user: &User) -> Html {
     let sizes = [("Space", user.quota_size), ("Largest file", user.filters.max_upload_file_size)];
     let counts = [("Files", user.quota_files), ("Connections at one time", user.max_sessions.into())];
     let lines = html! {
         @for (label, bytes) in sizes { @if bytes > 0 { (line(label, size::display(bytes))) } }
         @for (label, count) in counts { @if count > 0 { (line(label, ui::count(count))) } }
     };
-    html! { @if !lines.0.is_empty() { div { h2 { "Limits" } (lines) } } }
+    html! { @if !ui::is_blank(&lines) { div { h2 { "Limits" } (lines) } } }
 }
 
 /// Returns a listener's host. One that listens on all addresses gets the host by which the browser came.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_api::service::activity::rule_status::{retention_run, transfer_usage};
 use flotilla_model::{State, Transferred, User};
 use flotilla_proto::admin::v1;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::confirm::Question;
 use crate::context::Context;
@@ -15,7 +15,7 @@ use crate::ui::{self, Tone};
 /// The number of expired files that the question before a run names.
 const LISTED_FILES: usize = 20;
 
-pub fn cards(cx: &Context, state: &State, user: &User) -> Markup {
+pub fn cards(cx: &Context, state: &State, user: &User) -> Html {
     let name = user.username.as_str();
     html! {
         @if user.rules.transfer_quota.is_limited() {
@@ -25,7 +25,7 @@ pub fn cards(cx: &Context, state: &State, user: &User) -> Markup {
     }
 }
 
-fn transfer_card(cx: &Context, name: &str, usage: &v1::GetTransferUsageResponse) -> Markup {
+fn transfer_card(cx: &Context, name: &str, usage: &v1::GetTransferUsageResponse) -> Html {
     let rows = [
         ("Uploaded", usage.used_upload_bytes, usage.upload_bytes),
         ("Downloaded", usage.used_download_bytes, usage.download_bytes),
@@ -41,7 +41,7 @@ fn transfer_card(cx: &Context, name: &str, usage: &v1::GetTransferUsageResponse)
     ui::card(title, cx.post_button("/user/transfer-reset", &[("name", name)], "slim", "Reset…"), content)
 }
 
-fn retention_card(cx: &Context, name: &str, run: &v1::GetRetentionRunResponse) -> Markup {
+fn retention_card(cx: &Context, name: &str, run: &v1::GetRetentionRunResponse) -> Html {
     let removed = html! { (ui::plural(run.files, "file")) " with " (ui::bytes(run.size)) };
     let content = html! { div.pad {
         p { @match run.state.as_str() {
@@ -90,7 +90,7 @@ pub async fn run_retention(cx: Arc<Context>) -> Outcome {
     Ok(cx.changed(&change, "The run is started.").at(user_url(name)))
 }
 
-fn consequences(preview: &v1::PreviewRetentionRunResponse) -> Markup {
+fn consequences(preview: &v1::PreviewRetentionRunResponse) -> Html {
     html! {
         p {
             "This removes " b { (ui::plural(preview.files, "file")) } " with " (ui::bytes(preview.size))

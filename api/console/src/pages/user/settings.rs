@@ -3,7 +3,7 @@
 use flotilla_api::Verb;
 use flotilla_api::human::settings::membership;
 use flotilla_model::{Activity, GroupSpec, KeyFingerprint, RecordKind, State, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::edit_url;
 use super::usage::Usage;
@@ -13,7 +13,7 @@ use crate::pages::{groups, records};
 use crate::ui;
 
 /// Renders the cards that say what the user may do where. Those without content are left out.
-pub fn rights(cx: &Context, state: &State, user: &User, values: &InForce<'_>) -> Markup {
+pub fn rights(cx: &Context, state: &State, user: &User, values: &InForce<'_>) -> Html {
     let cards = [
         ("Groups", "groups", (!user.groups.is_empty()).then(|| memberships(cx, state, user))),
         ("Permissions", "permissions", values.permissions()),
@@ -25,7 +25,7 @@ pub fn rights(cx: &Context, state: &State, user: &User, values: &InForce<'_>) ->
     } }
 }
 
-fn memberships(cx: &Context, state: &State, user: &User) -> Markup {
+fn memberships(cx: &Context, state: &State, user: &User) -> Html {
     let is_visible =
         |name| flotilla_api::service::callers::visibility::sees_record(&cx.caller, state, RecordKind::Group, name);
     html! { ul.list { @for one in &user.groups { li {
@@ -40,7 +40,7 @@ fn memberships(cx: &Context, state: &State, user: &User) -> Markup {
     } } } }
 }
 
-pub fn login(cx: &Context, user: &User, values: &InForce<'_>, last: &Activity) -> Markup {
+pub fn login(cx: &Context, user: &User, values: &InForce<'_>, last: &Activity) -> Html {
     let content = html! {
         dl.facts.pad {
             @for line in user.public_keys.iter().take(MAX_ITEMS) { dt { "Key" } dd { (key(line, last)) } }
@@ -55,7 +55,7 @@ pub fn login(cx: &Context, user: &User, values: &InForce<'_>, last: &Activity) -
     card(cx, user, "Login", "login", content)
 }
 
-fn key(line: &str, last: &Activity) -> Markup {
+fn key(line: &str, last: &Activity) -> Html {
     let (fingerprint, mut words) = (KeyFingerprint::of(line), line.splitn(3, ' '));
     let about = Vec::from_iter([words.next(), words.nth(1)].into_iter().flatten()).join(", ");
     let used = fingerprint.and_then(|key| last.keys.get(&key).copied());
@@ -66,7 +66,7 @@ fn key(line: &str, last: &Activity) -> Markup {
     }
 }
 
-pub fn home(cx: &Context, user: &User, values: &InForce<'_>, usage: &Usage, last: &Activity) -> Markup {
+pub fn home(cx: &Context, user: &User, values: &InForce<'_>, usage: &Usage, last: &Activity) -> Html {
     let name = [("name", user.username.as_str())];
     let content = html! {
         dl.facts.pad {
@@ -89,12 +89,12 @@ pub fn home(cx: &Context, user: &User, values: &InForce<'_>, usage: &Usage, last
 }
 
 /// Renders a card with a link to a section of the form.
-fn card(cx: &Context, user: &User, title: &str, section: &str, content: Markup) -> Markup {
+fn card(cx: &Context, user: &User, title: &str, section: &str, content: Html) -> Html {
     let (url, section) = (edit_url(user.username.as_str(), section), title.to_lowercase());
     let link = html! { @if cx.may(Verb::UpdateUser) { a href=(url) { "Edit" span.unseen { " " (section) } } } };
     ui::card(title, link, content)
 }
 
-fn time_or(ms: u64, otherwise: &str) -> Markup {
+fn time_or(ms: u64, otherwise: &str) -> Html {
     html! { @if ms == 0 { span.soft { (otherwise) } } @else { (ui::time(ms)) } }
 }

@@ -9,7 +9,7 @@ use flotilla_api::human::date;
 use flotilla_api::service::AppliedChange;
 use flotilla_api::service::records::setups::SetupDemand;
 use flotilla_model::{State, User, WallTime};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::failure;
@@ -41,7 +41,7 @@ async fn try_change(cx: &Context) -> Result<AppliedChange, ApiError> {
 }
 
 /// Says what the user must still set up.
-pub fn notice(state: &State, user: &User) -> Markup {
+pub fn notice(state: &State, user: &User) -> Html {
     let summary = state.setup_summary(user, WallTime(wall_ms()));
     html! { @if let Some(summary) = summary { (ui::notice(Tone::Warn, ui::sentence(&format!("the {summary}")), "")) } }
 }

@@ -4,7 +4,7 @@ use flotilla_api::human::size;
 use flotilla_api::service::nodes::monitor::{LiveSession, MeteredTransfer};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{State, User};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::pages::sessions;
@@ -42,7 +42,7 @@ impl Usage {
         }
     }
 
-    pub fn figures(&self, cx: &Context, user: &User) -> Markup {
+    pub fn figures(&self, cx: &Context, user: &User) -> Html {
         let url = super::edit_url(user.username.as_str(), "limits");
         let change = html! { @if cx.may(Verb::UpdateUser) { a href=(url) { "Change" span.unseen { " the limits" } } } };
         html! {
@@ -59,11 +59,11 @@ impl Usage {
         }
     }
 
-    fn space(&self, limit: u64) -> Markup {
+    fn space(&self, limit: u64) -> Html {
         space(self.stored.map(|(bytes, _)| bytes), self.reserved_bytes, self.kept.1, limit)
     }
 
-    fn slots(&self, limit: u32) -> Markup {
+    fn slots(&self, limit: u32) -> Html {
         html! {
             (counted(self.sessions.is_ok().then_some(self.slots.into()), limit.into()))
             p.small {
@@ -76,7 +76,7 @@ impl Usage {
     }
 
     /// Renders the rate of the busier direction.
-    fn bandwidth(&self, user: &User) -> Markup {
+    fn bandwidth(&self, user: &User) -> Html {
         let all = self.transfers();
         let (uploads, downloads): (Vec<_>, Vec<_>) = all.iter().flatten().copied().partition(|one| one.transfer.upload);
         let rate = |transfers: &[&MeteredTransfer]| transfers.iter().map(|one| one.rate).sum::<u64>();
@@ -101,7 +101,7 @@ impl Usage {
         Some(lists.collect::<Option<Vec<_>>>()?.into_iter().flatten().collect())
     }
 
-    pub fn sessions_card(&self, cx: &Context, name: &str) -> Markup {
+    pub fn sessions_card(&self, cx: &Context, name: &str) -> Html {
         html! { @if cx.may(Verb::ListSessions) { (sessions::user_card(cx, name, &self.sessions)) } }
     }
 }
@@ -117,7 +117,7 @@ pub fn scan_state(is_running: bool, is_wanted: bool, last_index: u64, is_counted
 }
 
 /// Renders the stored, the reserved and the kept bytes against a limit, where 0 means none.
-pub fn space(stored: Option<u64>, reserved: u64, kept: u64, limit: u64) -> Markup {
+pub fn space(stored: Option<u64>, reserved: u64, kept: u64, limit: u64) -> Html {
     let Some(bytes) = stored else {
         return html! {
             p.figure { (ui::unknown()) @if limit > 0 { " " span { "of " (size::display(limit)) } } }
@@ -138,7 +138,7 @@ pub fn space(stored: Option<u64>, reserved: u64, kept: u64, limit: u64) -> Marku
 }
 
 /// Renders a count, and its share of the limit unless that is 0.
-pub fn counted(count: Option<u64>, limit: u64) -> Markup {
+pub fn counted(count: Option<u64>, limit: u64) -> Html {
     html! {
         p.figure {
             @if let Some(count) = count { b { (ui::count(count)) } } @else { (ui::unknown()) }

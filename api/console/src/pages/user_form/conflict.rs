@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flotilla_api::human::protocols;
 use flotilla_api::human::settings::login_methods;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::input::words;
 use super::settings::{Settings, is_folder, label, merges_by_line};
@@ -36,7 +36,7 @@ impl Conflict {
         &self.current.differences(&self.base) | &self.edited.differences(&self.base)
     }
 
-    fn row(&self, key: &str) -> Markup {
+    fn row(&self, key: &str) -> Html {
         let [theirs, yours] = [&self.current, &self.edited].map(|side| side.differences(&self.base).contains(key));
         let shown = |side: &Settings| match (key, side.get(key)) {
             // A typed secret stays out of the table.
@@ -61,10 +61,14 @@ impl Conflict {
     }
 }
 
-impl Render for Conflict {
-    fn render(&self) -> Markup {
+impl ToHtml for Conflict {
+    fn append_html_to(&self, output: &mut maud::Output) {
         let columns = ["Setting", "Before", "The other admin", "You", "The form now has"].map(|title| (title, ""));
         let rows = html! { @for key in self.changed() { (self.row(key)) } };
-        ui::card("Both changes", "", html! { div.comparison { (ui::table("Both changes", &columns, rows)) } })
+        output.push(ui::card(
+            "Both changes",
+            "",
+            html! { div.comparison { (ui::table("Both changes", &columns, rows)) } },
+        ));
     }
 }

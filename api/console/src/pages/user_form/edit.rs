@@ -10,7 +10,7 @@ use flotilla_api::ApiError;
 use flotilla_api::service::records::preview::inherited_rows;
 use flotilla_auth::name;
 use flotilla_model::User;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::conflict::{ADVICE, Conflict};
 use super::settings::{Settings, is_folder};
@@ -153,7 +153,7 @@ async fn page(
     Ok(Page::new(format!("Edit {name}"), form.for_edit(name, undo_notice(cx))).with_error(error).into())
 }
 
-fn undo_notice(cx: &Context) -> Markup {
+fn undo_notice(cx: &Context) -> Html {
     let text = "The marked settings have their earlier values. Nothing is saved yet. \
                 A password and the home are not changed back.";
     html! { @if cx.visit.query.has("undo") { (ui::notice(Tone::Warn, text, "")) } }

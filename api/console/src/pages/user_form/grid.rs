@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flotilla_api::ApiError;
 use flotilla_api::human::permissions::{LEVELS, Level};
 use flotilla_model::Permission;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::settings::is_folder;
 use crate::fields::Fields;
@@ -80,7 +80,7 @@ pub fn write<'a>(folders: impl Iterator<Item = (&'a String, &'a String)>, form: 
 }
 
 /// Renders the rows of the form, which end with an empty one. `note` stands below them, and `option` beside the button.
-pub fn render(form: &Form<'_>, note: Markup, option: Markup) -> Markup {
+pub fn render(form: &Form<'_>, note: Html, option: Html) -> Html {
     let (mut rows, is_added) = (Vec::from_iter(rows(form.values)), form.values.get(ADD_ROW) == "yes");
     if rows.len() < MAX_ROWS && (is_added || rows.last().is_none_or(|(path, _)| !path.is_empty())) {
         rows.push(("", Vec::new()));
@@ -97,7 +97,7 @@ pub fn render(form: &Form<'_>, note: Markup, option: Markup) -> Markup {
     }
 }
 
-fn row(index: usize, path: &str, held: &[&str], has_focus: bool) -> Markup {
+fn row(index: usize, path: &str, held: &[&str], has_focus: bool) -> Html {
     let ((folder, allow), number) = (field_names(index), index + 1);
     let is_new = path.is_empty() && held.is_empty();
     let chosen = if is_new { "" } else { level_of(held).map_or(CUSTOM, |level| level.name) };

@@ -4,7 +4,7 @@
 
 use flotilla_api::human::protocols;
 use flotilla_model::Protocol;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::input::words;
 use super::settings::label;
@@ -56,7 +56,7 @@ impl ProtocolBoxes {
         Some(Vec::from_iter(listed).join(","))
     }
 
-    pub fn render(&self, view: &SettingsForm<'_>) -> Markup {
+    pub fn render(&self, view: &SettingsForm<'_>) -> Html {
         let posted = self.read(view.form.values, "");
         let list = words(posted.as_deref().unwrap_or(view.form.values.get(self.name)));
 

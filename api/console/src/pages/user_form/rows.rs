@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use flotilla_model::RecordKind;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::grid::ADD_ROW;
 use crate::fields::Fields;
@@ -90,7 +90,7 @@ impl List {
     }
 
     /// Renders the rows, which end with an empty one. `note` stands below them.
-    pub fn render(&self, form: &Form<'_>, records: &Records, note: Markup) -> Markup {
+    pub fn render(&self, form: &Form<'_>, records: &Records, note: Html) -> Html {
         let (mut rows, is_added) = (self.rows(form.values), form.values.get(ADD_ROW) == self.name);
         rows.truncate(MAX_ROWS);
         if is_added || rows.last().is_none_or(|row| !self.is_blank(row)) {
@@ -119,7 +119,7 @@ impl List {
         }
     }
 
-    fn cells(&self, index: usize, row: &[&str], records: &Records, has_focus: bool) -> Markup {
+    fn cells(&self, index: usize, row: &[&str], records: &Records, has_focus: bool) -> Html {
         html! { @for (column, (text, (name, title, cell))) in row.iter().zip(self.columns).enumerate() { td {
             @let label = format!("{title}, {} {}", self.noun, index + 1);
             @if let Cell::Choice(options) = cell {

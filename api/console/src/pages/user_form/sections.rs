@@ -1,7 +1,7 @@
 //! The sections that the forms of users and groups share.
 
 use flotilla_api::human::settings::login_methods;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::amounts::{RATES, SIZES};
 use super::input::words;
@@ -22,7 +22,7 @@ const METHODS: [&str; 5] = [
 
 impl SettingsForm<'_> {
     /// Renders the permissions. `option` stands beside their button.
-    pub fn permissions(&self, hint: &str, otherwise: &str, option: Markup) -> Markup {
+    pub fn permissions(&self, hint: &str, otherwise: &str, option: Html) -> Html {
         let note = html! { p.small {
             @for (path, held) in self.stored.iter().filter(|(key, _)| is_folder(key)) {
                 @match held.as_deref() {
@@ -42,14 +42,14 @@ impl SettingsForm<'_> {
         self.fold("permissions", "Permissions", otherwise, grid::render(&self.form, note, option))
     }
 
-    pub fn list(&self, list: &List, otherwise: &str) -> Markup {
+    pub fn list(&self, list: &List, otherwise: &str) -> Html {
         list.summary(self.form.values).into_iter().for_each(|row| self.summarize(row));
         self.summarize_inherited(list.name, "");
         self.fold(list.name, label(list.name), otherwise, list.render(&self.form, &self.records, self.notes(list.name)))
     }
 
     /// Renders nine sections. `login` renders the login rules that only a user or only a group has.
-    pub fn limits_and_rules(&self, login: impl Fn() -> Markup) -> Markup {
+    pub fn limits_and_rules(&self, login: impl Fn() -> Html) -> Html {
         html! {
             (self.fold("limits", "Limits", "None", self.limits()))
             (self.fold("transfer", "Transfer quota", "None", self.transfer_quota()))
@@ -63,7 +63,7 @@ impl SettingsForm<'_> {
         }
     }
 
-    fn limits(&self) -> Markup {
+    fn limits(&self) -> Html {
         html! { div.columns {
             (self.amount("quota_size", "", &SIZES))
             (self.limit("quota_files", "Folders do not count."))
@@ -76,7 +76,7 @@ impl SettingsForm<'_> {
         } }
     }
 
-    fn transfer_quota(&self) -> Markup {
+    fn transfer_quota(&self) -> Html {
         html! { div.columns {
             (self.amount("upload_data_transfer", "", &SIZES[..3]))
             (self.amount("download_data_transfer", "", &SIZES[..3]))
@@ -85,7 +85,7 @@ impl SettingsForm<'_> {
         } }
     }
 
-    fn login_rules(&self, further: impl Fn() -> Markup) -> Markup {
+    fn login_rules(&self, further: impl Fn() -> Html) -> Html {
         html! { div.columns {
             (self.field("allowed_ip", "One per line, such as 192.0.2.0/24.").placeholder("No list of its own").textarea(2))
             (self.field("denied_ip", "A denial wins.").placeholder("None").textarea(2))
@@ -99,7 +99,7 @@ impl SettingsForm<'_> {
     }
 
     /// Renders the choice of login methods. Each list, also a stored one, gets the label of its effect.
-    fn methods(&self) -> Markup {
+    fn methods(&self) -> Html {
         let current = self.form.values.get("denied_login_methods");
         let effect = |list: &str| ui::sentence(&login_methods(&words(list))).trim_end_matches('.').to_owned();
         let mut lists = Vec::from(METHODS.map(|list| if effect(list) == effect(current) { current } else { list }));
@@ -112,7 +112,7 @@ impl SettingsForm<'_> {
         )
     }
 
-    fn uploads(&self) -> Markup {
+    fn uploads(&self) -> Html {
         let modes = [
             ("", "As a group or the node says"),
             ("whole", "Whole: a retry starts again"),
@@ -123,7 +123,7 @@ impl SettingsForm<'_> {
         html! { div.columns { (self.choice("upload_mode", hint, &modes)) } }
     }
 
-    fn ftp(&self) -> Markup {
+    fn ftp(&self) -> Html {
         let ends = [("", "As a group or the node says"), ("careful", "Only a confirmed end"), ("any", "Any end")];
         let modes = [
             ("", "As a group says, or off"),
@@ -139,7 +139,7 @@ impl SettingsForm<'_> {
         } }
     }
 
-    fn portal(&self) -> Markup {
+    fn portal(&self) -> Html {
         let rights = [
             ("", "As a group says, or no access"),
             ("files", "Files"),
@@ -154,7 +154,7 @@ impl SettingsForm<'_> {
         } }
     }
 
-    pub fn start_folder(&self) -> Markup {
+    pub fn start_folder(&self) -> Html {
         self.field("start_directory", "Where a session begins, as the user sees it.").placeholder("/").text()
     }
 }

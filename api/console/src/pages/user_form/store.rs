@@ -2,7 +2,7 @@
 
 use flotilla_api::ApiError;
 use flotilla_model::RecordKind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Map, Value, json};
 
 use super::settings::Settings;
@@ -148,7 +148,7 @@ pub fn write(text: &str, form: &mut Fields) {
 }
 
 /// Tries the store in the posted form, and renders the result.
-pub async fn test(cx: &Context) -> Markup {
+pub async fn test(cx: &Context) -> Html {
     let kind = [RecordKind::Group, RecordKind::Folder].into_iter().find(|kind| cx.path[1..].starts_with(kind.word()));
     let owner = [cx.query("name"), cx.form.get("username"), cx.form.get("name")].into_iter().find(|it| !it.is_empty());
     let tested = async {
@@ -166,7 +166,7 @@ pub async fn test(cx: &Context) -> Markup {
 
 impl SettingsForm<'_> {
     /// Renders the section. `default_prefix` names the folder in a bucket. If it is empty, the typed name does.
-    pub fn store(&self, default_prefix: &str) -> Markup {
+    pub fn store(&self, default_prefix: &str) -> Html {
         let (form, chosen) = (&self.form, Provider::find(self.form.values.get(PROVIDER)));
         let providers = [("", "None")].into_iter().chain(PROVIDERS.iter().map(|one| (one.number, one.title)));
         let keeps = if self.cx.path.ends_with("/edit") { "Empty keeps a stored one." } else { "" };

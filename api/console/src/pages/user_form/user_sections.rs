@@ -2,14 +2,14 @@
 
 use flotilla_api::Verb;
 use flotilla_api::service::records::presets::PRESETS;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::view::SettingsForm;
 use super::{lists, stays_open};
 use crate::ui;
 
 impl SettingsForm<'_> {
-    pub fn for_new_user(&self, title: &str, note: &str) -> Markup {
+    pub fn for_new_user(&self, title: &str, note: &str) -> Html {
         let (cx, form) = (self.cx, &self.form);
         let name = form.field("username", "Name").required().autocomplete("off");
         let name = if stays_open(cx) { name } else { name.autofocus() };
@@ -43,7 +43,7 @@ impl SettingsForm<'_> {
     }
 
     /// `notice` stands above the inputs.
-    pub fn for_edit(&self, name: &str, notice: Markup) -> Markup {
+    pub fn for_edit(&self, name: &str, notice: Html) -> Html {
         let (form, has_password) = (&self.form, self.form.values.has("has_password"));
         let hint = if has_password { "Empty keeps the current one." } else { "The user has none." };
         let basics = html! { div.columns {
@@ -64,13 +64,13 @@ impl SettingsForm<'_> {
         self.wrap(action, &format!("Edit {name}"), "Save changes", back, content)
     }
 
-    fn keys(&self) -> Markup {
+    fn keys(&self) -> Html {
         let hint = "Paste them as they came: from a .pub file, from PuTTYgen or from a mail.";
         self.field("public_keys", hint).placeholder("ssh-ed25519 AAAA…").textarea(5)
     }
 
     /// Renders the folded sections. `home` renders the inputs that place the home.
-    fn sections(&self, permissions_hint: &str, no_permissions: &str, home: impl Fn() -> Markup) -> Markup {
+    fn sections(&self, permissions_hint: &str, no_permissions: &str, home: impl Fn() -> Html) -> Html {
         let is_tenant = self.cx.caller.role().is_some();
         let make_folders = self.form.checkbox("make_folders", "yes", "Make these folders if they are missing");
         let login = || {
@@ -96,12 +96,12 @@ impl SettingsForm<'_> {
     }
 
     /// Offers a calendar, unless the user expires in the middle of a day.
-    fn expiry(&self) -> Markup {
+    fn expiry(&self) -> Html {
         let is_day = [0, "2030-01-31".len()].contains(&self.form.values.get("expiration_date").len());
         self.field("expiration_date", "In UTC. Empty means never.").input(if is_day { "date" } else { "text" })
     }
 
-    fn about(&self) -> Markup {
+    fn about(&self) -> Html {
         html! { div.columns {
             @if self.cx.caller.role().is_none() { (self.role()) }
             (self.field("email", "Automations can send mail to it.").text())
@@ -110,7 +110,7 @@ impl SettingsForm<'_> {
         } }
     }
 
-    fn role(&self) -> Markup {
+    fn role(&self) -> Html {
         let field = self.field("role", "Admins of this role can see the user.");
         let Some(roles) = &self.records.roles else { return field.text() };
         let roles = roles.iter().map(|role| (role.as_str(), role.as_str()));

@@ -6,7 +6,7 @@ use flotilla_api::ApiError;
 use flotilla_api::human::settings::Row;
 use flotilla_api::service::records::generic::RecordPolicy;
 use flotilla_model::{FolderSpec, GroupSpec, Name, RecordKind, RoleSpec};
-use maud::{Markup, html};
+use maud::{Html, html};
 use parking_lot::Mutex;
 
 use super::conflict::Conflict;
@@ -31,8 +31,8 @@ pub struct SettingsForm<'a> {
     pub stored: StoredValues,
     /// The values that the user has from its groups.
     pub inherited: Vec<(Row, Name)>,
-    pub(super) store_test: Markup,
-    conflict: Markup,
+    pub(super) store_test: Html,
+    conflict: Html,
     /// The values of the inputs that were rendered since the last section.
     summary: Mutex<Vec<String>>,
 }
@@ -61,7 +61,7 @@ impl<'a> SettingsForm<'a> {
     }
 
     /// Renders the form below a bar with its title and its buttons, which stays in view.
-    pub fn wrap(&self, action: String, title: &str, button: &str, cancel: String, content: Markup) -> Markup {
+    pub fn wrap(&self, action: String, title: &str, button: &str, cancel: String, content: Html) -> Html {
         // Enter presses the form's first button, so that must be the one that saves.
         html! { form.form.settings method="post" action=(action) {
             div.savebar {
@@ -73,10 +73,11 @@ impl<'a> SettingsForm<'a> {
     }
 
     /// Renders a section that shows its values in one line until it is opened. `otherwise` stands for no value.
-    pub fn fold(&self, id: &str, title: &str, otherwise: &str, content: Markup) -> Markup {
+    pub fn fold(&self, id: &str, title: &str, otherwise: &str, content: Html) -> Html {
         let values = std::mem::take(&mut *self.summary.lock());
         // An error, the focus and a stored value must be in view.
-        let is_open = [" autofocus", r#"class="stored""#].iter().any(|mark| content.0.contains(mark));
+        let text = content.clone().into_string();
+        let is_open = [" autofocus", r#"class="stored""#].iter().any(|mark| text.contains(mark));
         html! { details.fold open[is_open] {
             summary {
                 b { (title) }
@@ -88,7 +89,7 @@ impl<'a> SettingsForm<'a> {
     }
 
     /// Renders a card that is always open.
-    pub fn card(&self, id: &str, content: Markup) -> Markup {
+    pub fn card(&self, id: &str, content: Html) -> Html {
         self.summary.lock().clear();
         html! { div.card.form.basics id=(id) { (content) } }
     }
@@ -122,17 +123,17 @@ impl<'a> SettingsForm<'a> {
     }
 
     /// Renders a choice. The section's line names any option but the first.
-    pub fn choice(&self, name: &str, hint: &str, options: &[(&str, &str)]) -> Markup {
+    pub fn choice(&self, name: &str, hint: &str, options: &[(&str, &str)]) -> Html {
         let chosen = options.iter().skip(1).find(|(value, _)| *value == self.form.values.get(name));
         self.field_shown_as(name, hint, chosen.map_or("", |(_, label)| label)).select(options)
     }
 
-    pub fn limit(&self, name: &str, hint: &str) -> Markup {
+    pub fn limit(&self, name: &str, hint: &str) -> Html {
         self.field(name, hint).placeholder(self.no_limit(name)).text()
     }
 
     /// Renders a size or a rate. The first of the units is the default.
-    pub fn amount(&self, name: &str, hint: &str, units: &[&str]) -> Markup {
+    pub fn amount(&self, name: &str, hint: &str, units: &[&str]) -> Html {
         let chosen = self.form.values.all(&format!("{name}.unit")).first().copied().unwrap_or(units[0]);
         let (number, unit) = amounts::split(self.form.values.get(name), chosen);
         let shown = if number.is_empty() { String::new() } else { format!("{number} {unit}") };
@@ -144,9 +145,9 @@ impl<'a> SettingsForm<'a> {
     }
 
     /// Renders the stored value of a setting if it must stand beside the input, and what the groups add to it.
-    pub(super) fn notes(&self, name: &str) -> Markup {
+    pub(super) fn notes(&self, name: &str) -> Html {
         let stored = match (name, self.stored.get(name).map(|text| text.as_deref().unwrap_or_default())) {
-            (_, None) => Markup::default(),
+            (_, None) => Html::default(),
             (_, Some("")) => stored_value("not set"),
             ("denied_login_methods" | "denied_protocols", Some(denied)) => stored_value(&format!("not {denied}")),
             (_, Some(text)) => stored_value(&text.replace('\t', " · ")),
@@ -163,6 +164,6 @@ pub async fn names<S: RecordPolicy>(cx: &Context) -> Option<Vec<String>> {
     (records.len() <= MAX_LISTED).then(|| records.iter().map(|record| record.name.to_string()).collect())
 }
 
-pub(super) fn stored_value(text: &str) -> Markup {
+pub(super) fn stored_value(text: &str) -> Html {
     html! { span.stored { b { "Stored now: " } @for line in text.lines() { (ui::code(line)) br; } } }
 }

@@ -7,7 +7,7 @@ use flotilla_api::service::records::user_search::UserSummary;
 use flotilla_api::{ApiError, Code, Verb};
 use flotilla_model::{LogIndex, Status, UserPatch, Username};
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::PAGE_SIZE;
 use crate::confirm::Question;
@@ -64,17 +64,17 @@ pub fn is_offered(cx: &Context) -> bool {
     BUTTONS.iter().any(|(action, _)| cx.may(action.verb()))
 }
 
-pub fn tick(user: &UserSummary) -> Markup {
+pub fn tick(user: &UserSummary) -> Html {
     let name = user.username.as_str();
     html! { input type="checkbox" name=(TICKED) value={ (user.revision) ":" (name) } aria-label={ "Select " (name) }; }
 }
 
-pub fn tick_all() -> Markup {
+pub fn tick_all() -> Html {
     html! { span.unseen { "Selected" } input.scripted type="checkbox" data-check-all=(TICKED) aria-label="Select all"; }
 }
 
 /// Wraps the table in a form with the buttons that the caller may use.
-pub fn form(cx: &Context, groups: &[String], table: Markup) -> Markup {
+pub fn form(cx: &Context, groups: &[String], table: Html) -> Html {
     let buttons = Vec::from_iter(BUTTONS.into_iter().filter(|(action, _)| cx.may(action.verb())));
     let Some((first, _)) = buttons.first() else { return table };
     let has_quorum = cx.caller.has_quorum();
@@ -173,7 +173,7 @@ fn results_page(cx: &Context, action: Action, users: &[Ticked], results: &[RowRe
     Page::new(title, html! { (ui::heading(title, "", buttons)) (summary) (ui::card("Results", "", rows)) })
 }
 
-fn row(cx: &Context, user: &Ticked, result: &RowResult, success: &str) -> Markup {
+fn row(cx: &Context, user: &Ticked, result: &RowResult, success: &str) -> Html {
     let (tone, text) = match result.as_ref().map(|change| cx.changed(change, success)) {
         Ok(notice) => (if notice.is_warning { Tone::Warn } else { Tone::Good }, notice.text),
         Err(error) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flotilla_api::ApiError;
 use flotilla_api::service::records::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, quote, with_term};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::context::Context;
 use crate::ui::{self, Form, Icon};
@@ -25,7 +25,7 @@ const TERMS: [(&str, &str); 10] = [
 const MAX_ROLES: usize = 5;
 
 /// Renders the filter line. Its menu also offers the roles of the listed `users`.
-pub fn line(cx: &Context, users: &[UserSummary], error: Option<&ApiError>) -> Markup {
+pub fn line(cx: &Context, users: &[UserSummary], error: Option<&ApiError>) -> Html {
     let problem = Form::new(&cx.visit.query, error).error_at("filter");
     html! {
         form.user-filter role="search" aria-label="Filter the users" action=(ui::url("/users", &[])) {
@@ -42,7 +42,7 @@ pub fn line(cx: &Context, users: &[UserSummary], error: Option<&ApiError>) -> Ma
     }
 }
 
-fn menu(cx: &Context, users: &[UserSummary]) -> Markup {
+fn menu(cx: &Context, users: &[UserSummary]) -> Html {
     let roles = users.iter().filter_map(|user| user.role.as_ref()).filter(|_| cx.caller.role().is_none());
     let entry = |label: &str, term: &str| {
         let url = cx.url_with(&[("q", &with_term(cx.query("q"), term)), ("after", "")]);

@@ -3,7 +3,7 @@
 use flotilla_api::service::records::user_search::{FoundUsers, SortKey, UserOrder, UserQuery, UserState, UserSummary};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::Name;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::bulk;
 use crate::context::Context;
@@ -24,15 +24,15 @@ impl Listing {
     }
 
     /// Renders the table with headings that sort it, and with checkboxes if the caller can act on the rows.
-    pub fn full_table(&self, cx: &Context) -> Markup {
+    pub fn full_table(&self, cx: &Context) -> Html {
         self.table(cx, bulk::is_offered(cx), |title, class, key| sorting_heading(cx, title, class, key))
     }
 
-    pub fn plain_table(&self, cx: &Context) -> Markup {
+    pub fn plain_table(&self, cx: &Context) -> Html {
         self.table(cx, false, |title, class, _| html! { th scope="col" class=(class) { (title) } })
     }
 
-    fn table(&self, cx: &Context, with_ticks: bool, heading: impl Fn(&str, &str, SortKey) -> Markup) -> Markup {
+    fn table(&self, cx: &Context, with_ticks: bool, heading: impl Fn(&str, &str, SortKey) -> Html) -> Html {
         html! {
             div.scroll tabindex="0" role="group" aria-label="Users" { table.users {
                 thead { tr {
@@ -53,7 +53,7 @@ impl Listing {
 }
 
 /// Renders a heading that sorts by `key`, or reverses the order if it is the current one.
-fn sorting_heading(cx: &Context, title: &str, class: &str, key: SortKey) -> Markup {
+fn sorting_heading(cx: &Context, title: &str, class: &str, key: SortKey) -> Html {
     // A search without an order puts its best matches first.
     let default = cx.query("q").is_empty().then(UserOrder::default);
     let current = cx.query("sort").parse().ok().or(default).filter(|order: &UserOrder| order.key == key);
@@ -68,7 +68,7 @@ fn sorting_heading(cx: &Context, title: &str, class: &str, key: SortKey) -> Mark
     }
 }
 
-fn cells(cx: &Context, user: &UserSummary, sessions: usize) -> Markup {
+fn cells(cx: &Context, user: &UserSummary, sessions: usize) -> Html {
     html! {
         th scope="row" {
             (cx.user_link(user.username.as_str()))
@@ -88,7 +88,7 @@ fn cells(cx: &Context, user: &UserSummary, sessions: usize) -> Markup {
     }
 }
 
-pub fn state_pill(state: UserState) -> Markup {
+pub fn state_pill(state: UserState) -> Html {
     match state {
         UserState::Enabled => ui::pill(Tone::Good, "Enabled"),
         UserState::Disabled => ui::pill(Tone::Soft, "Disabled"),
@@ -98,7 +98,7 @@ pub fn state_pill(state: UserState) -> Markup {
 }
 
 /// Renders the use of the fuller limit.
-fn quota(user: &UserSummary) -> Markup {
+fn quota(user: &UserSummary) -> Html {
     let Some(percent) = user.quota_percent else { return html! {} };
     let (taken, limit, label) = match user.is_limited_by_files() {
         true => (user.taken_files, user.quota_files, html! { (ui::plural(user.quota_files, "file")) }),
