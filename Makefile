@@ -9,7 +9,7 @@ CARGO ?= cargo
 .PHONY: test-console screenshot test-stores lint-java test-ftp test-uploads test-accounts test-clients test-shares
 .PHONY: bench-stores ssh-audit suites join-million import-million bench jepsen jepsen-smoke test-long soak mutants sim
 .PHONY: test-firefox test-keycloak sim-program sim-gate sim-replay sim-mutants test-jobs test-procedures
-.PHONY: gate-clusters check-clusters check-needs test-sftpgo
+.PHONY: gate-clusters check-clusters check-needs test-sftpgo test-upgrades
 
 # `help` shows these targets first. Each other one with a `##` text stands under the `##@` heading above it.
 MAIN_TARGETS = dev test verify check fix book audit dist
@@ -250,6 +250,9 @@ test-uploads: test-needs test-programs ## seeded sequences of uploads, interrupt
 
 test-jobs: test-needs test-programs ## partners' jobs with real programs and faults, checked by exit codes and files, beside sshd (two minutes)
 	jepsen/pytest.sh jobs $(TARGET)/debug/flotilla $(TARGET)/tmp -m 'not long' --numprocesses 2 --dist worksteal $(ARGS)
+
+test-upgrades: test-needs test-programs ## this program on the data and the backup of each release (root; two minutes)
+	jepsen/pytest.sh upgrades $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 SUITES ?= accounts automations folders imports logins portal rules
 test-accounts: test-needs test-programs ## users, automations, folders, imports, logins, the portal and rules, with real clients and servers (SUITES=portal: one of them)

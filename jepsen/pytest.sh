@@ -48,6 +48,10 @@ case $suites in
     fi
     install_stores
     ;;
+  upgrades)
+    # The fixtures hold fixed paths and ports.
+    wrapper=(unshare --mount --net)
+    ;;
   procedures)
     "$here/../deploy/boot.sh" install
     SMALL_DEBIAN=$("$here/../deploy/boot.sh" debian)
