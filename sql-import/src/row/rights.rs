@@ -10,7 +10,7 @@ use crate::mapping::Mapping;
 use crate::value;
 
 /// The cells that may be unreadable. They hold amounts and labels, or `Access` and `Credentials` read them.
-const DISPENSABLE: [CellType; 12] = [
+const MAY_BE_UNREADABLE: [CellType; 12] = [
     CellType::Password,
     CellType::Salt,
     CellType::Keys,
@@ -56,7 +56,7 @@ impl Mapper {
 
         let mut draft = UserBuilder::new(mapping);
         for bound in &self.fields {
-            if draft.take(bound, bound.cell(cells)).is_err() && !DISPENSABLE.contains(&bound.field.read_as) {
+            if draft.take(bound, bound.cell(cells)).is_err() && !MAY_BE_UNREADABLE.contains(&bound.field.read_as) {
                 return None;
             }
         }
