@@ -14,6 +14,11 @@ async fn with_a_large_file() -> (Town, AdmittedSession, AdmittedSession) {
     let town = Town::of_today().await;
     let (one, two) = (town.session(0).await, town.session(1).await);
     put(one.session(), "/f", &[1; LARGE]).await.unwrap();
+
+    // A refusal may probe the borrower's client, and would end a session that does not answer.
+    let client = Arc::downgrade(one.session().connection());
+    one.session().connection().set_probe(Box::new(move || client.upgrade().iter().for_each(|it| it.note_answer())));
+
     (town, one, two)
 }
 
@@ -54,10 +59,6 @@ async fn lent_room_goes_to_no_other_upload_also_when_the_borrower_shrinks_or_fai
 async fn neither_the_lent_file_nor_its_borrower_gets_another_name() {
     let (town, one, two) = with_a_large_file().await;
     let borrower = begin(one.session(), "/f", &[2; LARGE]).await;
-
-    // A refusal may probe the borrower's client, and would end a session that does not answer.
-    let client = Arc::downgrade(one.session().connection());
-    one.session().connection().set_probe(Box::new(move || client.upgrade().iter().for_each(|it| it.note_answer())));
 
     for by in [one.session(), two.session()] {
         for refused in [by.rename(b"/f", b"/g").await, by.posix_rename(b"/f", b"/g").await] {
