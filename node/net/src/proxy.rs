@@ -54,12 +54,11 @@ pub fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
         return Err(ProxyError::NotAHeader);
     }
 
-    // The library would wait for the missing fields of a line that has ended.
-    let has_ended = bytes.starts_with(V1_SIGNATURE) && bytes.contains(&b'\n');
     let config = ParseConfig { include_tlvs: false, ..ParseConfig::default() };
     let (header, length) = match proxy_header::ProxyHeader::parse(&bytes[..bytes.len().min(MAX_HEADER)], config) {
         Ok(parsed) => parsed,
-        Err(_) if has_ended => return Err(ProxyError::Damaged),
+        // The library would wait for the missing fields of a header that has ended.
+        Err(_) if has_ended(bytes) => return Err(ProxyError::Damaged),
         Err(proxy_header::Error::BufferTooShort) if bytes.len() < MAX_HEADER => return Ok(None),
         Err(proxy_header::Error::BufferTooShort) => return Err(ProxyError::TooLong),
         Err(_) => return Err(ProxyError::Damaged),
@@ -72,6 +71,15 @@ pub fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
         _ => ProxyHeader::Local,
     };
     Ok(Some((header, length)))
+}
+
+/// Returns whether `bytes` hold the end of a v1 line, or all the bytes that a v2 header announces.
+fn has_ended(bytes: &[u8]) -> bool {
+    match bytes.strip_prefix(V2_SIGNATURE) {
+        Some([_command, _family, high, low, body @ ..]) => body.len() >= u16::from_be_bytes([*high, *low]).into(),
+        Some(_) => false,
+        None => bytes.starts_with(V1_SIGNATURE) && bytes.contains(&b'\n'),
+    }
 }
 
 /// Reads the header from a new connection, and returns it with the bytes read after it. The caller sets the timeout.

@@ -77,9 +77,8 @@ fn damaged_headers_are_refused() {
         b"PROXY \xff\r\n".to_vec(),
         v2(0x11, 0x11, &V4_BODY),
         v2(0x22, 0x11, &V4_BODY),
-        // The library finds a short address only once the client's first byte follows.
-        [v2(0x21, 0x11, &V4_BODY[..11]), b"S".to_vec()].concat(),
-        [v2(0x21, 0x21, &[0; 35]), b"S".to_vec()].concat(),
+        v2(0x21, 0x11, &V4_BODY[..11]),
+        v2(0x21, 0x21, &[0; 35]),
         v2(0x21, 0x11, &[0; 5000]),
     ] {
         assert!(parse(&bytes).is_err(), "{}", bytes.escape_ascii());
