@@ -91,11 +91,18 @@ fn multiply(text: &str, number: &str, unit: &str) -> Result<Reading, String> {
             (number.to_owned(), Some(format!("the point in {} is a decimal point, not one for thousands", text.trim())))
         }
     };
+
+    // The library reads `1.G` and `.5G` too, but a digit has probably been lost there.
+    let no_size = || format!("{:?} is not a size such as 10MiB", text.trim());
+    if plain.split_once('.').is_some_and(|(whole, part)| whole.is_empty() || !(1..=9).contains(&part.len())) {
+        return Err(no_size());
+    }
+
     match UNITS.parse(&format!("{plain}{unit}")) {
-        // The library gives this value for every larger one too.
+        // The library turns every larger size into this one, which would be stored in silence.
         Ok(ByteSize(u64::MAX)) => Err(format!("{} is too large", text.trim())),
         Ok(ByteSize(value)) => Ok(Reading { value, doubt }),
-        Err(_) => Err(format!("{:?} is not a size such as 10MiB", text.trim())),
+        Err(_) => Err(no_size()),
     }
 }
 
@@ -142,7 +149,7 @@ mod tests {
         assert_eq!(parse(" 1.5 GiB"), Ok(3 << 29));
         assert_eq!(parse("0.1KB"), Ok(100));
         assert_eq!(parse("7"), Ok(7));
-        for bad in ["", "MiB", "-1", "1.5.2G", "10XB", "99999999999T"] {
+        for bad in ["", "MiB", "-1", "1.G", ".5G", "1.5.2G", "10XB", "99999999999T", "1.0000000001T"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }
