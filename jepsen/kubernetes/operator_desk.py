@@ -19,9 +19,9 @@ SSH = "-F none -i key -oHostKeyAlias=cluster -oUserKnownHostsFile=known -oStrict
 PATIENCE_SECONDS = 240
 
 
-def manual(heading):
-    """Returns the blocks of commands in a section of docs/kubernetes.md."""
-    page = (REPOSITORY / "docs/kubernetes.md").read_text()
+def manual(heading, name="kubernetes.md"):
+    """Returns the blocks of commands in a section of a page."""
+    page = (REPOSITORY / "docs" / name).read_text()
     section = page.split(f"# {heading}\n")[1].split("\n##")[0]
     return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 

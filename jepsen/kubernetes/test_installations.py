@@ -47,13 +47,33 @@ def test_a_share_and_the_secret_need_no_token(operator):
     operator.finds_a_whole_cluster()
 
 
-@pytest.mark.parametrize("values", ["--reuse-values", "--reset-then-reuse-values"])
-def test_the_last_release_is_upgraded_under_traffic(operator, released, values):
+def install_the_release(operator, released):
     notes = operator.run(f"helm install sftp {released} --set {IMAGE},image.tag=released")
     operator.run("until kubectl exec sftp-flotilla-0 -- flotilla ping; do sleep 1; done")
     operator.run(*re.findall(r"^    .*", notes, re.MULTILINE))
     operator.add_partner()
     operator.finds_a_whole_cluster()
+
+
+def test_all_pods_are_upgraded_at_once(operator, released):
+    install_the_release(operator, released)
+    *replace, wait = manual("From an older release", "upgrade.md")[0].splitlines()
+
+    operator.run("echo 'image: {tag: latest}' >sftp.yaml", *replace)
+
+    for pod in range(3):
+        operator.run(f"kubectl wait --for=create pod/sftp-flotilla-{pod}")
+    images = operator.run("kubectl get pods -o jsonpath='{.items[*].spec.containers[*].image}'")
+    assert images.split() == ["localhost/flotilla:latest"] * 3
+
+    operator.run(wait)
+    operator.finds_a_whole_cluster()
+    assert operator.flotilla(0, "cluster status")["feature_level"] >= 16
+
+
+@pytest.mark.parametrize("values", ["--reuse-values", "--reset-then-reuse-values"])
+def test_the_last_release_is_upgraded_under_traffic(operator, released, values):
+    install_the_release(operator, released)
     upgrade = f"helm upgrade sftp deploy/helm/flotilla --wait {values}"
 
     with traffic(operator):
