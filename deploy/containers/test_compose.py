@@ -102,11 +102,16 @@ def test_a_restore_with_a_wrong_cluster_key_erases_nothing(cluster):
     serves_the_first_upload()
 
 
-def test_an_upgrade_gives_every_node_the_new_image(cluster):
+@pytest.mark.parametrize(
+    "steps",
+    ["".join(manual("Upgrade with Compose")), manual("From an older release", "upgrade.md")[1]],
+    ids=["rolling", "all at once"],
+)
+def test_an_upgrade_gives_every_node_the_new_image(cluster, steps):
     with Path("Dockerfile").open("a") as dockerfile:
         dockerfile.write("LABEL version=next\n")
 
-    shell("".join(manual("Upgrade with Compose")))
+    shell(steps)
 
     serves_the_first_upload()
     assert [inspect(container(node), "Config.Labels.version") for node in NODES] == ["next"] * 3

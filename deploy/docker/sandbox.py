@@ -42,9 +42,9 @@ def until(what: str, holds: Callable[[], object]) -> None:
         time.sleep(0.1)
 
 
-def manual(heading: str) -> list[str]:
-    """Returns the shell blocks of a section of docs/containers.md."""
-    section = (REPOSITORY / "docs/containers.md").read_text().split(f"# {heading}\n")[1].split("\n##")[0]
+def manual(heading: str, page: str = "containers.md") -> list[str]:
+    """Returns the shell blocks of a section of a page."""
+    section = (REPOSITORY / "docs" / page).read_text().split(f"# {heading}\n")[1].split("\n##")[0]
     return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 
