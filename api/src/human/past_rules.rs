@@ -22,6 +22,7 @@ pub fn rule(rule: &Rule, json: &str) -> Result<Rule> {
         Rule::RequireFtpTls(_) => Rule::RequireFtpTls(from_str(json)?),
         Rule::CheckedBy(_) => Rule::CheckedBy(from_str(json)?),
         Rule::ExternalAuthCacheSeconds(_) => Rule::ExternalAuthCacheSeconds(from_str(json)?),
+        Rule::FtpTlsReuse(_) => Rule::FtpTlsReuse(from_str(json)?),
         Rule::FtpUploadEnd(_) => Rule::FtpUploadEnd(from_str(json)?),
         Rule::FtpAscii(_) => Rule::FtpAscii(from_str(json)?),
         Rule::FtpDataAddresses(_) => Rule::FtpDataAddresses(from_str(json)?),

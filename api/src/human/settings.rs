@@ -55,6 +55,7 @@ pub const LABELS: [(&str, &str); 49] = [
     ("external_auth_cache_time", "Directory cache (s)"),
     ("upload_mode", "Upload mode"),
     ("ftp_upload_end", "End of an FTP upload"),
+    ("ftp_tls_reuse", "TLS reuse for FTP"),
     ("ftp_ascii", "FTP ASCII mode"),
     ("ftp_data_addresses", "FTP data also from"),
     ("portal", "Portal"),
@@ -169,6 +170,7 @@ impl Rows {
             Rule::StartDirectory(text)
             | Rule::CheckedBy(text)
             | Rule::FtpUploadEnd(text)
+            | Rule::FtpTlsReuse(text)
             | Rule::FtpAscii(text)
             | Rule::UploadMode(text) => self.text(field, text),
             Rule::TotalUploadBandwidth(rate) | Rule::TotalDownloadBandwidth(rate) => self.number(field, *rate),

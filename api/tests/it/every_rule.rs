@@ -32,7 +32,7 @@ async fn every_rule_survives_rest_grpc_and_a_dump() {
             "total_download_bandwidth": 5, "two_factor_protocols": ["FTP"], "allow_certificates": true,
             "ftp_security": 1, "checked_by": "ldap", "external_auth_cache_time": 6, "ftp_upload_end": "any",
             "ftp_ascii": "on", "ftp_data_addresses": ["192.0.2.0/28"], "portal": ["files"],
-                "web_client": ["mfa-disabled"], "upload_mode": "whole",
+                "web_client": ["mfa-disabled"], "upload_mode": "whole", "ftp_tls_reuse": "optional",
         },
     });
     send(&server, Method::POST, "/users", &user).await;

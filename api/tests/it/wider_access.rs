@@ -34,6 +34,7 @@ fn values(rule: &Rule) -> (&'static str, Value) {
         Rule::CheckedBy(_) => json!(["", "ldap", "hook"]),
         Rule::ExternalAuthCacheSeconds(_) => json!([0, 60]),
         Rule::FtpUploadEnd(_) => json!(["", "any"]),
+        Rule::FtpTlsReuse(_) => json!(["required", "", "optional"]),
         Rule::UploadMode(_) => json!(["", "whole"]),
         Rule::FtpAscii(_) => json!(["", "on"]),
         Rule::FtpDataAddresses(_) => json!([[], ["192.0.2.0/28"], ["203.0.113.0/24"]]),

@@ -79,7 +79,7 @@ ftp:
   # A TLS secret (tls.crt, tls.key) for the name that clients dial.
   tlsSecret: ""
   # Refuses data connections that do not resume the TLS session of their control connection.
-  requireReuse: false
+  requireReuse: true
   # "required" if the load balancer sends PROXY headers on all ports; then list it in sftp.trustedProxies.
   proxyProtocol: "off"
   # The load balancer's IPv4 address, for the reply to PASV. EPSV needs none.

@@ -54,8 +54,8 @@ pub(super) struct RuleFields {
     /// Allows logins with a certificate of a trusted SSH authority.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     allow_certificates: Option<bool>,
-    /// How uploads are stored: whole, resumable or direct. Choose whole for scheduled jobs. With direct, readers can
-    /// see incomplete files. "" leaves it to the groups and the node.
+    /// How uploads are stored: whole, resumable or direct. With resumable, a resume can join two versions. With
+    /// direct, readers can see incomplete files. "" leaves it to the groups and the node.
     #[arg(long, value_name = "MODE")]
     upload_mode: Option<String>,
     /// Refuses FTP without TLS.
@@ -65,6 +65,10 @@ pub(super) struct RuleFields {
     /// client that is killed leaves an incomplete file. "" leaves it to the groups and the node.
     #[arg(long, value_name = "END")]
     ftp_upload_end: Option<String>,
+    /// Whether an FTP data connection must reuse its TLS session: required, or optional for clients such as ftplib. With
+    /// optional, others behind the same NAT can take a transfer. "" leaves it to the groups and the node.
+    #[arg(long, value_name = "REUSE")]
+    ftp_tls_reuse: Option<String>,
     /// Whether FTP's ASCII mode converts line ends: off, on, or on-request for only after TYPE A. "" clears it.
     #[arg(long, value_name = "MODE")]
     ftp_ascii: Option<String>,
@@ -113,6 +117,7 @@ impl RuleFields {
         set.field("rules.ftp_security", self.require_ftp_tls, &mut rules.require_ftp_tls);
         set.field("rules.upload_mode", self.upload_mode, &mut rules.upload_mode);
         set.field("rules.ftp_upload_end", self.ftp_upload_end, &mut rules.ftp_upload_end);
+        set.field("rules.ftp_tls_reuse", self.ftp_tls_reuse, &mut rules.ftp_tls_reuse);
         set.field("rules.ftp_ascii", self.ftp_ascii, &mut rules.ftp_ascii);
         set.field("rules.ftp_data_addresses", ranges, &mut rules.ftp_data_addresses);
         set.field("rules.portal", list("portal", &self.portal, |text| Ok(text.to_owned()))?, &mut rules.portal);

@@ -61,10 +61,14 @@ impl Abort {
     }
 }
 
+const NO_REUSE: &str = "the data connection must reuse the TLS session of the control connection, unless the operator \
+                        sets the user's ftp_tls_reuse to optional";
+
 /// A data connection that is not open yet.
 pub(crate) struct Pending<'a> {
     pub endpoint: Endpoint,
     pub tls: Option<DataTls>,
+    pub requires_reuse: bool,
     pub config: &'a Config,
     pub connection: &'a Arc<Connection>,
     pub meter: Arc<Meter>,
@@ -74,7 +78,7 @@ pub(crate) struct Pending<'a> {
 impl Pending<'_> {
     /// Waits for the connection, and runs its TLS handshake.
     pub async fn open(self) -> Outcome<DataConnection> {
-        let Pending { endpoint, tls, config, connection, meter, abort } = self;
+        let Pending { endpoint, tls, requires_reuse, config, connection, meter, abort } = self;
         let arrived = abort.or(timeout(config.data_timeout, endpoint.connection(connection.local().ip()))).await?;
         let missing = || Reply::new(425, "no data connection was made: a firewall may block its port");
         let (tcp, first) = arrived.ok().flatten().ok_or_else(missing)?;
@@ -83,11 +87,10 @@ impl Pending<'_> {
         let stream = stream::plain(&socket, &first, Some(meter));
         let Some(tls) = tls else { return Ok(DataConnection { stream, socket, abort }) };
 
-        let accepted = abort.or(timeout(config.data_timeout, tls.accept(stream))).await?;
+        let accepted = abort.or(timeout(config.data_timeout, tls.accept(stream, requires_reuse))).await?;
         let failed = |error| Reply::new(425, format!("the TLS handshake of the data connection failed: {error}"));
         let (stream, is_resumed) = accepted.unwrap_or_else(|late| Err(late.into())).map_err(failed)?;
-        let is_proved = is_resumed || !config.require_reuse;
-        require(is_proved, 522, "the data connection must reuse the TLS session of the control connection")?;
+        require(is_resumed || !requires_reuse, 522, NO_REUSE)?;
         Ok(DataConnection { stream, socket, abort })
     }
 }

@@ -61,7 +61,7 @@ impl FtpServer {
         let passive = Arc::new(Passive::new(&config, Arc::clone(&admission)));
         let data_ports = DataPorts::bind(&config, Arc::clone(&passive), cluster, shutdown.clone())?;
         core.set_ftp_ports(data_ports.announced());
-        let tls = config.certificate.clone().map(|certificate| Tls::new(certificate, config.require_reuse));
+        let tls = config.certificate.clone().map(Tls::new);
         let Shutdown { drain, stop, .. } = shutdown.clone();
         let shared = Arc::new(ServerState { config, core, admission, passive, tls, drain, stop });
         Ok(FtpServer { shared, listeners, data_ports, shutdown })

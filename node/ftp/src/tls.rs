@@ -21,7 +21,6 @@ const STORED_SESSIONS: usize = 8;
 /// The TLS settings that all control connections start from.
 pub(crate) struct Tls {
     config: ServerConfig,
-    requires_reuse: bool,
 }
 
 /// The TLS settings for the data connections of one control connection.
@@ -33,32 +32,32 @@ pub(crate) struct DataTls {
 }
 
 impl Tls {
-    pub fn new(certificate: Arc<dyn ResolvesServerCert>, requires_reuse: bool) -> Self {
+    pub fn new(certificate: Arc<dyn ResolvesServerCert>) -> Self {
         let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().expect("the provider supports TLS 1.2 and 1.3");
-        Tls { config: builder.with_no_client_auth().with_cert_resolver(certificate), requires_reuse }
+        Tls { config: builder.with_no_client_auth().with_cert_resolver(certificate) }
     }
 
     /// Runs the handshake of a control connection.
     pub async fn accept(&self, plain: Stream) -> io::Result<(Stream, DataTls)> {
-        let (mut control, mut data) = (self.config.clone(), self.config.clone());
+        let mut control = self.config.clone();
         let stores = [(); 2].map(|()| ServerSessionMemoryCache::new(STORED_SESSIONS) as Arc<dyn StoresServerSessions>);
         control.session_storage = Arc::clone(&stores[0]);
-        // OpenSSL uses a ticket only once, so its clients need a new one for each transfer.
-        data.send_tls13_tickets = usize::from(self.requires_reuse);
         let stream = TlsAcceptor::from(Arc::new(control)).accept(plain).await?;
-        Ok((Box::new(stream), DataTls { config: Arc::new(data), stores }))
+        Ok((Box::new(stream), DataTls { config: Arc::new(self.config.clone()), stores }))
     }
 }
 
 impl DataTls {
     /// Runs the handshake of a data connection. Also returns whether it has resumed a session.
-    pub async fn accept(&self, plain: Stream) -> io::Result<(Stream, bool)> {
+    pub async fn accept(&self, plain: Stream, requires_reuse: bool) -> io::Result<(Stream, bool)> {
         let (new, has_given_ticket, is_ticket) = Default::default();
         let sessions = Arc::new(HandshakeSessions { known: self.stores.clone(), new, has_given_ticket, is_ticket });
         let plain = LateTicket::new(plain, Arc::clone(&sessions.is_ticket));
         let mut config = ServerConfig::clone(&self.config);
         config.session_storage = Arc::clone(&sessions) as _;
+        // OpenSSL uses a ticket only once, so its clients need a new one for each transfer.
+        config.send_tls13_tickets = usize::from(requires_reuse);
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let stream = acceptor.accept_with(plain, |tls| tls.set_buffer_limit(Some(CHUNK))).await?;
         sessions.is_ticket.store(false, Ordering::Relaxed);

@@ -42,15 +42,23 @@ pub struct FtpSection {
     pub data_timeout_seconds: u32,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct FtpTlsSection {
     /// PEM chain of the certificate, leaf first. Required unless all listeners have `tls = "off"`.
     pub certificate_file: Option<PathBuf>,
     /// PEM private key of that certificate, without a passphrase. Only its owner may read it.
     pub key_file: Option<PathBuf>,
-    /// Refuses data connections that do not resume the TLS session of their control connection.
+    /// Refuses data connections that do not resume the TLS session of their control connection. Without it, clients
+    /// behind one NAT can take each other's transfers. Prefer [the setting of one user](ftp.md#a-partners-quirks), which
+    /// overrides this.
     pub require_reuse: bool,
+}
+
+impl Default for FtpTlsSection {
+    fn default() -> Self {
+        FtpTlsSection { certificate_file: None, key_file: None, require_reuse: true }
+    }
 }
 
 impl Default for FtpSection {
@@ -112,15 +120,12 @@ impl FtpSection {
     }
 
     fn check_tls(&self, found: &mut ProblemCollector<'_>) {
-        let FtpTlsSection { certificate_file, key_file, require_reuse } = &self.tls;
+        let FtpTlsSection { certificate_file, key_file, .. } = &self.tls;
         let has_tls = self.tls_listener().is_some();
         for (key, file) in [("ftp.tls.certificate_file", certificate_file), ("ftp.tls.key_file", key_file)] {
             if has_tls && file.is_none() {
                 found.note(key, "missing, but a listener offers TLS", "name a PEM file");
             }
-        }
-        if *require_reuse && !has_tls {
-            found.note("ftp.tls.require_reuse", "no listener offers TLS", "remove it, or turn TLS on");
         }
     }
 

@@ -37,7 +37,7 @@ pub(super) fn section(dir: &Path, port: u16) -> FtpSection {
     let [certificate_file, key_file] = [CERTIFICATE_FILE, KEY_FILE].map(|name| Some(dir.join(name)));
     FtpSection {
         listen: vec![Listen { address, proxy_protocol: ProxyProtocol::Off, tls: TlsMode::Required, advertise: None }],
-        tls: FtpTlsSection { certificate_file, key_file, require_reuse: false },
+        tls: FtpTlsSection { certificate_file, key_file, ..FtpTlsSection::default() },
         passive_ports: PortRange(port + 1..=port + PASSIVE_PORTS),
         ..FtpSection::default()
     }

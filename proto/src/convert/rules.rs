@@ -39,6 +39,7 @@ pub fn rules(rules: &model::RuleValues) -> v1::AccountRules {
         portal: rules.portal.clone(),
         web_client: rules.web_client.clone(),
         upload_mode: rules.upload_mode.clone(),
+        ftp_tls_reuse: rules.ftp_tls_reuse.clone(),
     }
 }
 
@@ -80,6 +81,7 @@ pub fn rules_from(rules: Option<v1::AccountRules>) -> model::Rules {
         Rule::Portal(rules.portal),
         Rule::WebClient(rules.web_client),
         Rule::UploadMode(rules.upload_mode),
+        Rule::FtpTlsReuse(rules.ftp_tls_reuse),
     ])
 }
 

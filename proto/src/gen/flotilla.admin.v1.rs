@@ -1715,6 +1715,10 @@ pub struct AccountRules {
     /// to the groups and to sftp.upload_mode.
     #[prost(string, tag = "18")]
     pub upload_mode: ::prost::alloc::string::String,
+    /// Whether an FTP data connection must reuse its TLS session: "required" or "optional". Empty leaves it to the groups
+    /// and to ftp.tls.require_reuse.
+    #[prost(string, tag = "19")]
+    pub ftp_tls_reuse: ::prost::alloc::string::String,
 }
 /// The file names that a folder and its subfolders allow, as shell patterns. Case is ignored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

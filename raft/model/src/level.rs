@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 16;
+pub const FEATURE_LEVEL: u32 = 17;
 
 /// The lowest level at which a node serves, which is that of the previous release. Only this crate knows the lower
 /// levels, because it replays old logs.
@@ -122,3 +122,6 @@ pub const CLEARING_RESETS: u32 = 16;
 pub const NEUTRAL_ROLES: u32 = 16;
 /// The patterns of a tenant's automations have a bound on their total size.
 pub const PATTERN_BYTES: u32 = 16;
+
+/// A user or a group can have the rule `ftp_tls_reuse`.
+pub const TLS_REUSE: u32 = 17;

@@ -184,6 +184,7 @@ fn join_lists(spec: &mut UserSpec, group: &GroupSpec) {
     spec.rules.allow_certificates |= group.rules.allow_certificates;
     unless_set(&mut spec.rules.upload_mode, group.rules.upload_mode.clone());
     unless_set(&mut spec.rules.ftp_upload_end, group.rules.ftp_upload_end.clone());
+    unless_set(&mut spec.rules.ftp_tls_reuse, group.rules.ftp_tls_reuse.clone());
     unless_set(&mut spec.rules.ftp_ascii, group.rules.ftp_ascii.clone());
     join(&mut spec.rules.ftp_data_addresses, &group.rules.ftp_data_addresses);
     join(&mut spec.rules.portal, &group.rules.portal);

@@ -96,6 +96,7 @@ impl<'a> InForce<'a> {
             @if !rules.ftp_upload_end.is_empty() {
                 (self.fact("FTP upload end", "ftp_upload_end", &rules.ftp_upload_end))
             }
+            @if !rules.ftp_tls_reuse.is_empty() { (self.fact("TLS reuse", "ftp_tls_reuse", &rules.ftp_tls_reuse)) }
             @if !rules.ftp_ascii.is_empty() { (self.fact("FTP ASCII mode", "ftp_ascii", &rules.ftp_ascii)) }
             @if !rules.ftp_data_addresses.is_empty() {
                 dt { "FTP data also from" } dd { (self.list("ftp_data_addresses", &rules.ftp_data_addresses)) }

@@ -43,6 +43,7 @@ pub fn every_rule(site: &Site) -> Rules {
         Rule::Portal(vec!["files".into(), "keys".into()]),
         Rule::WebClient(vec!["mfa-disabled".into()]),
         Rule::UploadMode("whole".into()),
+        Rule::FtpTlsReuse("optional".into()),
     ]);
     assert!(rules.all().iter().all(Rule::is_set), "a new rule needs a value here");
     rules

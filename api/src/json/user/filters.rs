@@ -48,6 +48,8 @@ pub(crate) struct FiltersBody {
     checked_by: Option<String>,
     /// Which end of a data connection completes an FTP upload: `careful` or `any`. A PUT that omits it keeps it.
     ftp_upload_end: Option<String>,
+    /// Whether an FTP data connection must reuse its TLS session: `required` or `optional`. A PUT that omits it keeps it.
+    ftp_tls_reuse: Option<String>,
     /// Whether FTP's ASCII mode converts line ends: `off`, `on` or `on-request`. A PUT that omits it keeps it.
     ftp_ascii: Option<String>,
     /// The ranges from which a passive FTP data connection may also come. A PUT that omits it keeps it.
@@ -83,6 +85,7 @@ impl FiltersBody {
             Rule::CheckedBy(self.checked_by.unwrap_or_default()),
             Rule::ExternalAuthCacheSeconds(self.external_auth_cache_time),
             Rule::FtpUploadEnd(self.ftp_upload_end.unwrap_or_default()),
+            Rule::FtpTlsReuse(self.ftp_tls_reuse.unwrap_or_default()),
             Rule::FtpAscii(self.ftp_ascii.unwrap_or_default()),
             Rule::FtpDataAddresses(self.ftp_data_addresses.unwrap_or_default()),
             Rule::Portal(self.portal.unwrap_or_default()),
@@ -101,6 +104,7 @@ impl FiltersBody {
             ("allow_certificates", self.allow_certificates.is_none()),
             ("checked_by", self.checked_by.is_none()),
             ("ftp_upload_end", self.ftp_upload_end.is_none()),
+            ("ftp_tls_reuse", self.ftp_tls_reuse.is_none()),
             ("ftp_ascii", self.ftp_ascii.is_none()),
             ("ftp_data_addresses", self.ftp_data_addresses.is_none()),
             ("portal", self.portal.is_none()),
@@ -160,6 +164,8 @@ pub(crate) struct FiltersShown {
     #[serde(skip_serializing_if = "is_unset")]
     ftp_upload_end: String,
     #[serde(skip_serializing_if = "is_unset")]
+    ftp_tls_reuse: String,
+    #[serde(skip_serializing_if = "is_unset")]
     ftp_ascii: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ftp_data_addresses: Vec<String>,
@@ -204,6 +210,7 @@ impl RulesShown {
             allow_certificates: rules.allow_certificates,
             checked_by: rules.checked_by.clone(),
             ftp_upload_end: rules.ftp_upload_end.clone(),
+            ftp_tls_reuse: rules.ftp_tls_reuse.clone(),
             ftp_ascii: rules.ftp_ascii.clone(),
             ftp_data_addresses: rules.ftp_data_addresses.clone(),
             portal: rules.portal.clone(),

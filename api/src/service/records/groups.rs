@@ -99,6 +99,7 @@ impl Service {
         spec: &mut GroupSpec,
         filesystem: Option<&Value>,
     ) -> Result<(), ApiError> {
+        self.require_readable(rule_input::set_rules(&spec.rules))?;
         let has_store = state.secret(&SealedSecret::name_for_record(RecordKind::Group, name)).is_some();
         if filesystem.is_some() || !has_store || !spec.settings.home_dir.is_empty() {
             let store = self.store_of(state, RecordKind::Group, name, filesystem.unwrap_or(&Value::Null));

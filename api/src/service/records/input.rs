@@ -49,6 +49,7 @@ impl Service {
     /// Validates a request's user fields and converts them to the settings to store. The password is hashed last,
     /// because hashing is expensive.
     pub async fn spec(&self, username: &Username, input: UserInput) -> Result<WithSecret<UserSpec>, ApiError> {
+        self.require_readable(rule_input::set_rules(&input.rules))?;
         if input.claims_totp {
             crate::service::callers::totp::check_enrolled(&self.local_state(), &TotpOwner::User(username.clone()))?;
         }
@@ -120,6 +121,7 @@ impl Service {
                 other => patch.rules.push(rule_input::masked(&input.rules, other)?),
             }
         }
+        self.require_readable(patch.rules.iter().cloned())?;
         if let Some(password) = password {
             patch.password_hash = Some(match password {
                 Some(password) => Some(self.hash(password, input.password_kind).await?),

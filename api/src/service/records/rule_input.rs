@@ -1,17 +1,36 @@
 //! Normalizes the rules in a request as SFTPGo does. The state machine validates the result.
 
 use flotilla_auth::name;
+use flotilla_model::level::TLS_REUSE;
 use flotilla_model::{FilePatterns, Name, PORTAL_WORDS, PortalRight, Rule, Rules, TransferQuota};
 
 use super::record_input::cannot_change;
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
+use crate::service::Service;
 use crate::service::request::{checks, request_context};
 
 /// The unit of transfer quotas in REST.
 pub(crate) const MIB: u64 = 1 << 20;
 
+impl Service {
+    /// Fails if a member of the previous release could not read one of the rules in a log entry.
+    pub(super) fn require_readable(&self, rules: impl IntoIterator<Item = Rule>) -> Result<(), ApiError> {
+        let is_new = rules.into_iter().any(|rule| matches!(rule, Rule::FtpTlsReuse(_)));
+        if is_new && self.local_state().feature_level() < TLS_REUSE {
+            let text = "ftp_tls_reuse needs this version on every node: finish the upgrade first";
+            return Err(ApiError::new(Code::Conflict, text));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the rules that a record stores.
+pub(super) fn set_rules(rules: &Rules) -> impl Iterator<Item = Rule> {
+    rules.all().into_iter().filter(Rule::is_set)
+}
+
 pub(super) fn normalize_all(rules: &Rules) -> Result<Rules, ApiError> {
-    rules.all().into_iter().filter(Rule::is_set).map(normalize).collect()
+    set_rules(rules).map(normalize).collect()
 }
 
 /// Returns the normalized rule that a path of an update mask names.
@@ -61,7 +80,9 @@ pub(super) fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
             checks::one_of("filters.two_factor_protocols", protocols, &crate::Protocol::FILTER_NAMES)?;
             *protocols = distinct(protocols.iter().cloned());
         }
-        Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) | Rule::UploadMode(word) => *word = word.trim().to_lowercase(),
+        Rule::FtpUploadEnd(word) | Rule::FtpTlsReuse(word) | Rule::FtpAscii(word) | Rule::UploadMode(word) => {
+            *word = word.trim().to_lowercase()
+        }
         Rule::FtpDataAddresses(ranges) => {
             *ranges = distinct(checks::networks("filters.ftp_data_addresses", ranges)?.into_iter());
         }

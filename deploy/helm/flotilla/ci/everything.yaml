@@ -35,7 +35,7 @@ ftp:
   service: {port: 2121, annotations: {a: b}}
   implicit: true
   tlsSecret: ftp-tls
-  requireReuse: true
+  requireReuse: false
   proxyProtocol: required
   advertise: 192.0.2.10
   firstPassivePort: 61000

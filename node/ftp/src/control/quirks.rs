@@ -16,6 +16,13 @@ impl Client<'_, '_> {
         }
     }
 
+    pub fn requires_tls_reuse(&self) -> bool {
+        match self.session.rules().ftp_tls_reuse.as_str() {
+            "" => self.control.shared.config.require_reuse,
+            reuse => reuse != "optional",
+        }
+    }
+
     pub fn converts_line_ends(&self) -> bool {
         let is_ascii = self.control.is_ascii;
         match self.session.rules().ftp_ascii.as_str() {

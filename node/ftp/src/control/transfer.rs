@@ -72,6 +72,7 @@ impl<'a> Client<'a, '_> {
         let pending = Pending {
             endpoint,
             tls: self.control.tls.clone().filter(|_| self.control.protects_data),
+            requires_reuse: self.requires_tls_reuse(),
             config: &shared.config,
             connection,
             meter: Arc::clone(&self.meter),

@@ -3,7 +3,7 @@
 //! Some uploaders never read. With a ticket in their socket, their close would become a reset, which drops the end of
 //! the file. So an uploader gets its ticket together with the server's `close_notify`.
 //!
-//! Ruby and curl 7.88 do not read that ticket. With `ftp.tls.require_reuse`, their next transfer then gets 522, unless
+//! Ruby and curl 7.88 do not read that ticket. Where reuse is required, their next transfer then gets 522, unless
 //! they are limited to TLS 1.2.
 
 use std::io::{self, IoSlice};

@@ -26,7 +26,6 @@ fn each_contradiction_names_its_key() {
         ("cluster_ports = '50001-50029'", "cluster_ports: 50001-50029 does not include ftp.passive_ports"),
         ("cluster_ports = '50000-50029', relay_port = 2121", "relay_port: 127.0.0.1:2121 is also used by ftp.listen"),
         ("data_timeout_seconds = 0", "data_timeout_seconds: 0 is out of range"),
-        ("tls.require_reuse = true", "tls.require_reuse: no listener offers TLS"),
         ("listen = [{ address = '0.0.0.0:21' }]", "tls.certificate_file: missing"),
         ("listen = [{ address = '0.0.0.0:21', advertise = '0.0.0.0' }]", "listen[0].advertise: clients cannot"),
         ("listen = [{ address = '[::]:21', advertise = '192.0.2.1' }]", "listen[0].advertise: clients of an IPv6"),

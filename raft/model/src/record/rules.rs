@@ -91,8 +91,11 @@ rules! {
     WebClient, web_client: Vec<String> = "web_client";
     /// The name of an [`crate::UploadMode`], or empty for the node's setting.
     UploadMode, upload_mode: String = "upload_mode";
+    /// Whether a data connection must reuse its TLS session: one of [`FTP_TLS_REUSES`], or empty for the node's setting.
+    FtpTlsReuse, ftp_tls_reuse: String = "ftp_tls_reuse";
 }
 
+pub const FTP_TLS_REUSES: [&str; 2] = ["required", "optional"];
 pub const FTP_UPLOAD_ENDS: [&str; 2] = ["careful", "any"];
 /// With `on`, a session begins in ASCII mode. With `on-request`, it begins in binary mode.
 pub const FTP_ASCII_MODES: [&str; 3] = ["off", "on", "on-request"];

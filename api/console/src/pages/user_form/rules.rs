@@ -13,7 +13,7 @@ use crate::ui;
 pub const INPUTS: &str = "virtual_folders file_patterns retention access_time start_directory upload_data_transfer \
     download_data_transfer total_data_transfer data_transfer_monthly total_upload_bandwidth total_download_bandwidth \
     two_factor_protocols allow_certificates ftp_security checked_by external_auth_cache_time ftp_upload_end ftp_ascii \
-    ftp_data_addresses portal web_client upload_mode";
+    ftp_data_addresses portal web_client upload_mode ftp_tls_reuse";
 
 /// Returns the API's update mask for an input, if it shows a rule.
 pub fn mask(input: &str) -> Option<String> {
@@ -34,7 +34,9 @@ pub fn texts(rule: Rule) -> Vec<(&'static str, String)> {
         Rule::TwoFactorProtocols(words) | Rule::Portal(words) | Rule::WebClient(words) => vec![(name, words.join(","))],
         Rule::AllowCertificates(is_set) | Rule::RequireFtpTls(is_set) => vec![(name, flag(is_set))],
         Rule::ExternalAuthCacheSeconds(seconds) => vec![(name, number(seconds.into()))],
-        Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) | Rule::UploadMode(word) => vec![(name, word)],
+        Rule::FtpUploadEnd(word) | Rule::FtpTlsReuse(word) | Rule::FtpAscii(word) | Rule::UploadMode(word) => {
+            vec![(name, word)]
+        }
         Rule::FtpDataAddresses(ranges) => vec![(name, ranges.join("\n"))],
         Rule::TransferQuota(quota) => vec![
             ("upload_data_transfer", exact_size(quota.upload_bytes)),
@@ -65,6 +67,7 @@ pub fn parse(settings: &Settings, form: &Fields, mut rules: Rules) -> Result<Rul
         Rule::RequireFtpTls(form.has("ftp_security")),
         Rule::ExternalAuthCacheSeconds(form.number("external_auth_cache_time")?.unwrap_or(0)),
         Rule::FtpUploadEnd(form.get("ftp_upload_end").into()),
+        Rule::FtpTlsReuse(form.get("ftp_tls_reuse").into()),
         Rule::FtpAscii(form.get("ftp_ascii").into()),
         Rule::FtpDataAddresses(words(form.get("ftp_data_addresses"))),
         Rule::Portal(words(form.get("portal"))),

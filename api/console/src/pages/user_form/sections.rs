@@ -119,12 +119,13 @@ impl SettingsForm<'_> {
             ("resumable", "Resumable: a retry can continue"),
             ("direct", "Direct: visible at once"),
         ];
-        let hint = "Choose Whole for scheduled jobs. With Direct, readers can see incomplete files.";
+        let hint = "With Resumable, a resume can join two versions. With Direct, readers can see incomplete files.";
         html! { div.columns { (self.choice("upload_mode", hint, &modes)) } }
     }
 
     fn ftp(&self) -> Html {
         let ends = [("", "As a group or the node says"), ("careful", "Only a confirmed end"), ("any", "Any end")];
+        let reuses = [("", "As a group or the node says"), ("required", "Required"), ("optional", "Optional")];
         let modes = [
             ("", "As a group says, or off"),
             ("off", "Off"),
@@ -134,6 +135,7 @@ impl SettingsForm<'_> {
         html! { div.columns {
             (self.choice("ftp_security", "", &[("", "As the listener says"), ("yes", "Required")]))
             (self.choice("ftp_upload_end", "Any end suits .NET, but can store incomplete files.", &ends))
+            (self.choice("ftp_tls_reuse", "With Optional, others behind the same NAT can take a transfer.", &reuses))
             (self.choice("ftp_ascii", "", &modes))
             (self.field("ftp_data_addresses", "Ranges, for a client behind a NAT pool.").placeholder("None").textarea(2))
         } }

@@ -70,6 +70,10 @@ fn wider_rule(rule: &Rule, old: &Rules, new: &Rules) -> Vec<String> {
         Rule::FtpDataAddresses(ranges) => {
             outside(ranges, &old.ftp_data_addresses).map(|range| format!("{range} may open data connections")).collect()
         }
+        Rule::FtpTlsReuse(reuse) => only_if(
+            *reuse != old.ftp_tls_reuse && (reuse == "optional" || old.ftp_tls_reuse == "required"),
+            "others at the client's address may take its FTP data connections",
+        ),
         // This arm also covers the rights that `web_client` no longer denies.
         Rule::Portal(_) => {
             let gained = new.portal_rights().filter(|right| !old.portal_allows(*right));

@@ -191,6 +191,7 @@ fn revoke_rule(own: &mut Rules, last: &Rules, now: &Rule) -> bool {
         Rule::RequireFtpTls(now) => *now && impose(&mut own.require_ftp_tls, &last.require_ftp_tls, now),
         Rule::CheckedBy(now) => !now.is_empty() && impose(&mut own.checked_by, &last.checked_by, now),
         Rule::FtpDataAddresses(now) => revoke_granted(&mut own.ftp_data_addresses, &last.ftp_data_addresses, now),
+        Rule::FtpTlsReuse(now) => now != "optional" && impose(&mut own.ftp_tls_reuse, &last.ftp_tls_reuse, now),
         Rule::Portal(now) => revoke_granted(&mut own.portal, &last.portal, now),
         Rule::WebClient(now) => revoke_denied(&mut own.web_client, &last.web_client, now),
         Rule::StartDirectory(_)

@@ -29,6 +29,7 @@ pub(in crate::apply) fn rules(rules: &Rules) -> CheckResult {
     text("checked_by", &rules.checked_by, 0, 255)?;
     one_of("upload_mode", &rules.upload_mode, &crate::UploadMode::ALL.map(crate::UploadMode::name))?;
     one_of("ftp_upload_end", &rules.ftp_upload_end, &crate::FTP_UPLOAD_ENDS)?;
+    one_of("ftp_tls_reuse", &rules.ftp_tls_reuse, &crate::FTP_TLS_REUSES)?;
     one_of("ftp_ascii", &rules.ftp_ascii, &crate::FTP_ASCII_MODES)?;
     list("ftp_data_addresses", &rules.ftp_data_addresses, MAX_ENTRIES, 64)?;
     for (field, words, known) in [

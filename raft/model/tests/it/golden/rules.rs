@@ -40,7 +40,8 @@ fn the_extended_records_of_level_10_stay_the_same() {
     };
     group.virtual_folders[0].read_only = true;
     let groups = vec![MemberOf { group: kept("g"), membership: Membership::Primary }];
-    let later = ["ftp_upload_end", "ftp_ascii", "ftp_data_addresses", "portal", "web_client", "upload_mode"];
+    let later =
+        ["ftp_upload_end", "ftp_ascii", "ftp_data_addresses", "portal", "web_client", "upload_mode", "ftp_tls_reuse"];
     let cleared = Rules::default().all().into_iter().filter(|rule| !later.contains(&rule.name()));
     let patch = UserPatch { rules: cleared.collect(), ..UserPatch::default() };
     let (mut world, mut now) = (World::new(1), String::new());

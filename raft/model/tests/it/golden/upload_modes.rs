@@ -19,6 +19,13 @@ fn commands() -> [Command; 3] {
 }
 
 #[test]
+fn the_rule_of_level_17_stays_the_same() {
+    let rules = Rules::from_iter([Rule::FtpTlsReuse("optional".into())]);
+
+    assert_eq!(codec::encode(&rules), b"\x01\x13\x08optional");
+}
+
+#[test]
 fn the_records_of_level_15_stay_the_same() {
     let mut world = World::new(1);
     world.run(Command::RaiseFeatureLevel(level::SEPARATE_SOURCES)).unwrap();
