@@ -73,9 +73,10 @@ impl Stores {
     /// later, since a network share may be mounted after the node starts.
     pub fn folders(&self, sections: &[StorageSection], umask: Option<u32>) -> Result<Vec<Arc<dyn Storage>>, String> {
         let folder = |section: &StorageSection| {
+            let accepted = flotilla_vfs::local::AcceptedOptions::parse(&section.accept_missing_options)?;
             let open = |counted| {
-                LocalStorage::begin(&section.name, &section.path, LocalOptions { umask, counted, ..Default::default() })
-                    as _
+                let options = LocalOptions { umask, counted, accepted, ..Default::default() };
+                LocalStorage::begin(&section.name, &section.path, options) as _
             };
             Ok(EncryptedStorage::open(passphrase_of(section)?, &self.memory, open))
         };

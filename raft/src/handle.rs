@@ -335,6 +335,13 @@ impl Cluster for Handle {
         }
     }
 
+    async fn has_seen(&self, node: NodeId, version: flotilla_cluster::SeenVersion) -> bool {
+        const DEADLINE: Duration = Duration::from_secs(2);
+
+        let answer = self.send_manage(node, ManageRequest::HasSeen(version), DEADLINE).await;
+        matches!(answer, Ok(ManageResponse::HasSeen(true)))
+    }
+
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>> {
         if node != self.shared.node {
             return self.peers.probe(node, sessions, PROBE_TIMEOUT).await.ok().flatten();

@@ -61,6 +61,9 @@ impl Manager {
                 Some(callbacks) => ManageResponse::HasStalled(callbacks.has_stalled(session).await),
                 None => ManageResponse::Refused("this node is starting".to_owned()),
             },
+            ManageRequest::HasSeen(version) => {
+                ManageResponse::HasSeen(self.shared.callbacks().is_some_and(|callbacks| callbacks.has_seen(version)))
+            }
             ManageRequest::Door(question) => {
                 match self.shared.callbacks().and_then(|callbacks| callbacks.query_logins(question)) {
                     Some(answer) => ManageResponse::Door(answer),

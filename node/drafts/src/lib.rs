@@ -1,7 +1,7 @@
 //! Decides what an OPEN does, as a pure function (protocol rule 11.5). Sessions and the model both call it.
 //!
-//! Earlier requests reach [`decide`] only as a [`LastSize`]. They never choose which bytes an OPEN continues, only
-//! whether it may.
+//! Earlier requests reach [`decide`] only as a [`LastSize`] and a [`Told`]. They never choose which draft an OPEN
+//! continues, only whether it may.
 
 #[cfg(test)]
 mod tests;
@@ -24,8 +24,46 @@ pub struct NameState {
     pub stored: Option<u64>,
     pub draft: Draft,
     pub last_size: LastSize,
-    /// Whether uploads are written in place, so that a cut one is a stored file.
-    pub uploads_in_place: bool,
+    pub told: Told,
+    /// Whether the OPEN has waited for another append to the name.
+    pub has_waited: bool,
+    pub mode: Mode,
+    pub resume_style: ResumeStyle,
+    /// Whether the client has reconnected by itself, and may then send bytes at a wrong offset.
+    pub has_reconnected: bool,
+}
+
+/// The upload mode in force.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// Uploads are written in place, so a cut one is a stored file.
+    Direct,
+    #[default]
+    Whole,
+    Resumable,
+}
+
+/// What the client's last STAT has told it, if that was for this name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Told {
+    #[default]
+    Nothing,
+    Missing,
+    /// The STAT was refused, or its answer had no size.
+    NoSize,
+    Size(u64),
+}
+
+/// The requests by which a client is known to resume.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ResumeStyle {
+    /// It sends STAT, and opens without CREAT. With CREAT it may as well be appending.
+    #[default]
+    Plain,
+    /// It sends STAT, opens with CREAT, and begins beyond offset 0.
+    WithCreate,
+    /// It opens without CREAT, and asks the handle for the size.
+    ByHandle,
 }
 
 /// The user's latest unfinished upload to a name.
@@ -67,7 +105,7 @@ pub enum Start {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Create the file at its name, and edit it. The storage refuses a taken name.
+    /// Create an empty file at the name, and edit it. The storage refuses a taken name.
     Create,
     Read,
     NewDraft,
@@ -78,6 +116,11 @@ pub enum Action {
     Overlay {
         must_cover: bool,
     },
+    /// Write a draft, and add it to the file's end at CLOSE. With `needs_same_file`, the bytes make sense only behind
+    /// those that the client knows of, so CLOSE fails if the file has changed.
+    Append {
+        needs_same_file: bool,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,12 +130,18 @@ pub enum Refusal {
     WrongSize,
     /// Only an upload of the whole file is safe.
     MustStartAgain,
+    /// Another upload has changed the file since the client's STAT.
+    OutdatedSize,
+    /// The mode allows no resume, because nothing shows that the stored bytes are the start of the client's file.
+    Resume,
+    /// The mode allows no retry by a client that has reconnected.
+    Retry,
 }
 
 /// Returns what an OPEN does. If [`depends_on_start`], the caller must ask again once it knows the start.
 pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Refusal> {
     if flags.create && flags.exclusive {
-        return Ok(Action::Create);
+        return Ok(create_exclusively(flags, name, start));
     }
 
     let has_kept_bytes = matches!(name.draft, Draft::Cut(1..));
@@ -103,6 +152,14 @@ pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Ref
             Some(_) if has_kept_bytes || has_wrong_size => Err(Refusal::WrongSize),
             Some(_) => Ok(Action::Read),
         };
+    }
+
+    if name.mode == Mode::Whole && name.has_reconnected && name.told != Told::Nothing {
+        return Err(Refusal::Retry);
+    }
+    // A part was kept under the mode `resumable`, so it may still be finished.
+    if name.mode == Mode::Whole && name.stored > Some(0) && !has_kept_bytes && is_resume(flags, name, start) {
+        return Err(Refusal::Resume);
     }
 
     if has_wrong_size && !flags.truncate {
@@ -119,6 +176,7 @@ pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Ref
     }
     if is_free || flags.truncate {
         check_length(flags, start, 0)?;
+        check_told_size(flags, name, start)?;
         return Ok(Action::NewDraft);
     }
 
@@ -141,6 +199,24 @@ fn may_overlay(flags: Flags) -> bool {
     flags.create && !flags.append && !flags.read
 }
 
+/// Returns whether the client is known to be sending the rest of a file.
+fn is_resume(flags: Flags, name: NameState, start: Start) -> bool {
+    if flags.read || flags.truncate {
+        return false;
+    }
+
+    let knows_size = matches!(name.told, Told::Size(1..));
+    match (start, name.resume_style) {
+        (Start::Length(length), _) => length > 0,
+        (Start::End, _) => false,
+        (_, ResumeStyle::Plain) => knows_size && !flags.create,
+        (Start::Unknown | Start::At(0), ResumeStyle::WithCreate) => knows_size && flags.create && flags.append,
+        (_, ResumeStyle::WithCreate) => knows_size && flags.create,
+        // After a cut, the handle shows the size of the draft.
+        (_, ResumeStyle::ByHandle) => !flags.create && !matches!(name.draft, Draft::Cut(_)),
+    }
+}
+
 /// Returns whether the client may be sending the rest of a file. An append that follows no size sends a whole record.
 fn may_resume(flags: Flags, name: NameState, start: Start) -> bool {
     match start {
@@ -153,16 +229,52 @@ fn may_resume(flags: Flags, name: NameState, start: Start) -> bool {
     }
 }
 
+/// The name is taken at once, and the bytes appear at CLOSE. A first write elsewhere than at the start is an edit.
+fn create_exclusively(flags: Flags, name: NameState, start: Start) -> Action {
+    match start {
+        _ if name.mode == Mode::Direct || !flags.write => Action::Create,
+        Start::At(_) if flags.append => Action::Append { needs_same_file: false },
+        Start::At(0) => Action::Overlay { must_cover: false },
+        _ => Action::Create,
+    }
+}
+
 fn change_stored(flags: Flags, name: NameState, start: Start) -> Result<Action, Refusal> {
     let size = name.stored.unwrap_or(0);
-
-    // An empty file has no bytes to guard, and offset 0 is where JSch appends to it.
-    let guards_old_bytes = size > 0 && !name.uploads_in_place;
-    match start {
-        Start::At(0) if may_overlay(flags) && guards_old_bytes => Ok(Action::Overlay { must_cover: false }),
-        Start::Length(length) if name.uploads_in_place && !flags.append && length < size => Ok(Action::Edit),
-        _ => check_length(flags, start, size).map(|()| Action::Edit),
+    if name.mode == Mode::Direct && !flags.append && matches!(start, Start::Length(length) if length < size) {
+        return Ok(Action::Edit);
     }
+
+    check_length(flags, start, size)?;
+    check_told_size(flags, name, start)?;
+    if name.mode == Mode::Direct || flags.read {
+        return Ok(Action::Edit);
+    }
+
+    let needs_same_file = is_resume(flags, name, start);
+    Ok(match start {
+        Start::Unknown | Start::Never => Action::Edit,
+        Start::End | Start::Length(_) => Action::Append { needs_same_file },
+        Start::At(_) if flags.append => Action::Append { needs_same_file },
+        // JSch appends to an empty file like this. `scp` replaces it instead, by setting the size at the end.
+        Start::At(0) if flags.create && matches!(name.told, Told::Missing | Told::Size(0)) => {
+            Action::Append { needs_same_file: true }
+        }
+        Start::At(0) if flags.create => Action::Overlay { must_cover: false },
+        Start::At(0) => Action::Edit,
+        Start::At(offset) if name.told == Told::Size(offset) => Action::Append { needs_same_file },
+        Start::At(offset) if needs_same_file && offset == size => Action::Append { needs_same_file },
+        Start::At(_) => Action::Edit,
+    })
+}
+
+/// Refuses a client that may go on from a size which the file no longer has. Its tail would come twice, or alone.
+fn check_told_size(flags: Flags, name: NameState, start: Start) -> Result<(), Refusal> {
+    let is_outdated = matches!(name.told, Told::Size(size) if Some(size) != name.stored);
+    if is_outdated && (name.has_waited || is_resume(flags, name, start)) {
+        return Err(Refusal::OutdatedSize);
+    }
+    Ok(())
 }
 
 fn continue_draft(flags: Flags, name: NameState, kept: u64, start: Start) -> Result<Action, Refusal> {

@@ -14,8 +14,10 @@ fn all_inputs() -> Vec<(Flags, NameState, Start)> {
         let flags = Flags { read, write: write || append, append, create, truncate, exclusive };
         for stored in [None, Some(0), Some(9)] {
             for draft in [Draft::None, Draft::Cut(0), Draft::Cut(4), Draft::Blocked] {
-                let name = NameState { stored, draft, ..NameState::default() };
-                inputs.extend(starts.iter().map(|start| (flags, name, *start)));
+                for mode in [Mode::Whole, Mode::Resumable] {
+                    let name = NameState { stored, draft, mode, ..NameState::default() };
+                    inputs.extend(starts.iter().map(|start| (flags, name, *start)));
+                }
             }
         }
     }
@@ -38,7 +40,8 @@ fn no_earlier_byte_is_used_after_a_wrong_size() {
     for (flags, name, start) in all_inputs() {
         let name = NameState { last_size: LastSize::OfOtherContent, ..name };
         match decide(flags, name, start) {
-            Err(_) | Ok(Action::Create | Action::Overlay { must_cover: true }) => {}
+            _ if flags.create && flags.exclusive => {}
+            Err(_) | Ok(Action::Overlay { must_cover: true }) => {}
             Ok(Action::NewDraft) if flags.truncate => {}
             Ok(Action::NewDraft) => assert!(name.stored.is_none() && matches!(start, Start::Unknown | Start::At(0))),
             Ok(Action::Edit | Action::Continue) => assert!(start == Start::Unknown && depends_on_start(flags, name)),
@@ -98,12 +101,45 @@ fn a_lost_note_refuses_every_resume_and_no_plain_append() {
 
         let extends_file = flags.append || matches!(start, Start::At(9) | Start::Length(9));
         if extends_file {
-            assert_ne!(decide(flags, after_size, start), Ok(Action::Edit), "{flags:?} {start:?}");
+            let action = decide(flags, after_size, start);
+            let changes_file = matches!(action, Ok(Action::Edit | Action::Append { .. }));
+            assert!(!changes_file || flags.exclusive, "{flags:?} {start:?}");
         }
 
         let is_plain_append = flags.append && !matches!(start, Start::Length(_));
         if is_plain_append || flags.truncate || !flags.write || start == Start::At(0) {
             assert_eq!(decide(flags, lost, start), decide(flags, known, start), "{flags:?} {start:?}");
         }
+    }
+}
+
+#[test]
+fn only_the_mode_whole_tells_resumes_from_appends_and_edits() {
+    let plain = Flags { write: true, ..Flags::default() };
+    let create = Flags { create: true, ..plain };
+    let append = Flags { append: true, ..create };
+    let record = Ok(Action::Append { needs_same_file: false });
+    let resume = Err(Refusal::Resume);
+
+    for (client, flags, resume_style, told, start, expected) in [
+        ("curl -C -", Flags { append: true, ..plain }, ResumeStyle::Plain, Told::Size(9), Start::Unknown, resume),
+        ("psftp reput", plain, ResumeStyle::ByHandle, Told::Nothing, Start::Unknown, resume),
+        ("sftp reput", append, ResumeStyle::WithCreate, Told::Size(9), Start::Unknown, resume),
+        ("lftp put -c", create, ResumeStyle::WithCreate, Told::Size(9), Start::At(9), resume),
+        ("lftp without a write", create, ResumeStyle::WithCreate, Told::Size(9), Start::Never, resume),
+        ("SIZE and APPE", append, ResumeStyle::Plain, Told::Nothing, Start::Length(9), resume),
+        ("REST and STOR", create, ResumeStyle::Plain, Told::Nothing, Start::Length(9), resume),
+        ("APPE", append, ResumeStyle::Plain, Told::Nothing, Start::End, record),
+        ("curl -a", append, ResumeStyle::Plain, Told::Nothing, Start::At(0), record),
+        ("paramiko", append, ResumeStyle::Plain, Told::Size(9), Start::At(9), record),
+        ("JSch", create, ResumeStyle::Plain, Told::Size(9), Start::At(9), record),
+        ("sshfs", Flags { append: true, ..plain }, ResumeStyle::WithCreate, Told::Size(9), Start::At(9), record),
+        ("SQLite", Flags { read: true, ..plain }, ResumeStyle::Plain, Told::Size(9), Start::At(9), Ok(Action::Edit)),
+        ("a patch", plain, ResumeStyle::Plain, Told::Nothing, Start::At(9), Ok(Action::Edit)),
+    ] {
+        let whole = NameState { stored: Some(9), told, resume_style, ..NameState::default() };
+
+        assert_eq!(decide(flags, whole, start), expected, "{client}");
+        assert!(decide(flags, NameState { mode: Mode::Resumable, ..whole }, start).is_ok(), "{client}");
     }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Parser {
     uses_crlf: bool,
     /// Whether the LF of the last command may still arrive.
     owes_lf: bool,
-    /// Whether the client doubles [`IAC`] in names. Telnet asks for that, but only lftp is known to do it.
+    /// Whether the client doubles [`IAC`] in names.
     pub doubles_iac: bool,
 }
 

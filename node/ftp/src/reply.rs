@@ -85,10 +85,10 @@ impl From<FileError> for Reply {
     fn from(error: FileError) -> Self {
         use FileError::*;
         let code = match error {
-            NotFound | Exists | NotAllowed(_) | Denied | RefusedByHook => 550,
+            NotFound | Exists | NotAllowed(_) | Denied | RefusedByHook | ChangedSinceDownload => 550,
             QuotaExceeded(_) | FileTooLarge { .. } => 552,
             Invalid(_) | NotSymlink => 553,
-            CannotResume => 554,
+            CannotResume | NotResumable(_) => 554,
             Unsupported(_) => 502,
             TooManyHandles | UploadTaken => 450,
             UploadFailed(_) | Unavailable(_) => 451,

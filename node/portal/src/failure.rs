@@ -95,7 +95,7 @@ impl From<FileError> for Failure {
         use FileError::*;
         let status = match error {
             NotFound => StatusCode::NOT_FOUND,
-            Exists | CannotResume | UploadTaken => StatusCode::CONFLICT,
+            Exists | CannotResume | NotResumable(_) | ChangedSinceDownload | UploadTaken => StatusCode::CONFLICT,
             NotAllowed(_) | Denied | RefusedByHook => StatusCode::FORBIDDEN,
             QuotaExceeded(_) => StatusCode::INSUFFICIENT_STORAGE,
             FileTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,

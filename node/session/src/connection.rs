@@ -1,6 +1,7 @@
 //! The state of an accepted connection: its addresses, the liveness of its client (protocol rule 2.5), and the [`Gate`]
 //! that can stop its IO.
 
+pub mod clients;
 pub mod gate;
 pub(crate) mod login_progress;
 mod stall;
@@ -132,9 +133,9 @@ impl Connection {
         self.client.get().map_or(self.protocol.unnamed_client(), String::as_str)
     }
 
-    /// Returns whether the client is known to resume uploads from the sizes in listings (protocol rule 11.8).
-    pub fn resumes_from_listings(&self) -> bool {
-        ["FileZilla", "WinSCP"].iter().any(|name| self.client().contains(name))
+    /// Returns whether the client's name alone shows that it has a habit.
+    pub fn has(&self, habit: clients::Habit) -> bool {
+        clients::Client::of(self.client(), 0).has(habit)
     }
 
     /// Records that the client sent bytes. The socket calls this after each non-empty read, so it must stay cheap.

@@ -57,7 +57,9 @@ impl Core {
         let ledger = Ledger::start(Arc::clone(&cluster), Arc::clone(&storages), config.ledger.clone());
         let login_monitor = Arc::<LoginMonitor>::default();
         let monitor = Monitor::new(Arc::clone(&registry), Arc::clone(&login_monitor));
+        let seen_versions = Arc::default();
         let agent = CoreCallbacks {
+            seen_versions: Arc::clone(&seen_versions),
             node: cluster.node(),
             registry: Arc::clone(&registry),
             ledger: ledger.clone(),
@@ -89,6 +91,7 @@ impl Core {
             storages,
             open_inodes,
             captures,
+            seen_versions,
             login_monitor,
             traffic: Arc::clone(&monitor.traffic),
         });

@@ -48,6 +48,11 @@ pub enum FileError {
     UploadTaken,
     #[error("the upload cannot be resumed at this point: upload the whole file")]
     CannotResume,
+    /// The upload mode refuses a resume or a retry. The text names the mode that allows it.
+    #[error("{0}")]
+    NotResumable(&'static str),
+    #[error("the file has changed since this session downloaded it: download it again first")]
+    ChangedSinceDownload,
     /// The session is over. The front end must close the channel without a reply.
     #[error("session ended: {0}")]
     SessionOver(String),
@@ -84,6 +89,8 @@ pub struct OpenFlags {
     /// Where the client's data is meant to begin, if its writes carry no offsets.
     pub continues: Option<Continuation>,
     pub whole: Option<WholeUpload>,
+    /// Whether the client has [`crate::Habit::RetriesWrongly`], and this is not its first connection.
+    pub follows_reconnect: bool,
 }
 
 /// An upload by HTTP. It is staged in every upload mode, has a checksum, and continues only its own part (protocol

@@ -23,6 +23,7 @@ pub mod session;
 mod storages;
 mod text;
 
+pub use connection::clients::{Client, Habit};
 pub use connection::gate::{EndReason, Gate};
 pub use connection::{Connection, Protocol};
 pub use core::Core;

@@ -13,6 +13,7 @@ mod lifecycle;
 mod log;
 mod meters;
 pub(crate) mod mount;
+pub(crate) mod recent;
 pub(crate) mod refusals;
 pub(crate) mod reporting;
 mod request_source;

@@ -15,6 +15,7 @@ mod handles;
 mod inline;
 mod inline_job;
 mod memory;
+mod progress;
 mod reorder;
 mod schedule;
 mod sender;
@@ -25,7 +26,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_session::Files;
+use flotilla_session::{Client, Files, Habit};
 use tokio::time::{Instant, timeout_at};
 
 pub use budget::Budget;
@@ -80,6 +81,9 @@ pub enum CloseReason {
     Overload(&'static str),
     #[error("session ended: {0}")]
     SessionOver(String),
+    /// CLOSE has failed, and the client would ignore that answer.
+    #[error("CLOSE has failed: {0}")]
+    FailedClose(String),
     #[error("channel is gone")]
     Gone,
     /// [`Engine::shutdown`] was called.
@@ -114,13 +118,8 @@ pub struct Config {
     pub node_replies: Budget,
     /// How long [`Engine::finish`] waits for jobs.
     pub finish_limit: Duration,
-    /// Whether the client's SYMLINK has the link before the target. The SFTP specification has that order, and OpenSSH
-    /// has the reverse.
-    pub links_come_first: bool,
-    /// Whether the client is known to take larger NAME replies than the specification asks for.
-    pub large_listings: bool,
-    /// Whether the channel must not see the unfinished uploads of its connection's other channels.
-    pub is_own_job: bool,
+    /// The client's SSH banner, if it is known.
+    pub banner: String,
     /// Whether RENAME is served as posix-rename, which replaces a file. The SFTP specification forbids that.
     pub rename_replaces: bool,
 }
@@ -138,9 +137,7 @@ impl Default for Config {
             node_payloads: Budget::of_this_process(),
             node_replies: Budget::of_this_process(),
             finish_limit: Duration::from_secs(10),
-            links_come_first: false,
-            large_listings: false,
-            is_own_job: false,
+            banner: String::new(),
             rename_replaces: false,
         }
     }
@@ -151,6 +148,9 @@ pub struct Engine {
     shared: Arc<EngineCore>,
     assembler: Assembler,
     initialized: bool,
+    /// The longest WRITE that the channel has announced, once the client has asked for it.
+    write_length: Option<usize>,
+    has_got_real_path: bool,
 }
 
 impl Engine {
@@ -160,7 +160,13 @@ impl Engine {
             config.reply_bytes = config.reply_bytes.min(MAX_REPLY_BYTES_WITH_READ_AHEAD);
         }
         let shared = Arc::new(EngineCore::new(files, config, out));
-        Self { shared, assembler: Assembler::default(), initialized: false }
+        Self {
+            shared,
+            assembler: Assembler::default(),
+            initialized: false,
+            write_length: None,
+            has_got_real_path: false,
+        }
     }
 
     /// Processes bytes received on the channel. It may wait for memory to hold a request, but never for the client to
@@ -173,6 +179,26 @@ impl Engine {
                 FeedResult::Close(reason)
             }
         }
+    }
+
+    fn client(&self) -> Client {
+        self.shared.channel().client
+    }
+
+    /// Handles the client's EOF, before [`Self::finish`]. For some clients it stands for a CLOSE of each upload.
+    pub fn note_eof(&self) {
+        if !self.client().has(Habit::ClosesByEof) {
+            return;
+        }
+
+        self.shared.change_and_notify(|state, _| {
+            for handle in state.schedule.open_uploads() {
+                let sequence = state.reorder.push_request();
+                state.schedule.push_handle(0, sequence, handle, work::HandleWork::Close, None);
+            }
+            // The client has sent none of these requests, so it must get no answer.
+            state.on_client_gone();
+        });
     }
 
     /// Ends the session. No queued request starts and nothing more is sent. Each unclosed file is cleaned up with

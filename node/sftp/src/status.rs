@@ -32,6 +32,8 @@ fn code_of(failure: &FileError) -> u32 {
         | FileError::TooManyHandles
         | FileError::UploadTaken
         | FileError::CannotResume
+        | FileError::NotResumable(_)
+        | FileError::ChangedSinceDownload
         | FileError::UploadFailed(_)
         | FileError::SessionOver(_)
         | FileError::Unavailable(_) => code::FAILURE,

@@ -108,6 +108,9 @@ fn storages(config: &Config, found: &mut ProblemCollector<'_>) {
                 "add a table s3, azure, swift or tahoe",
             );
         }
+        if let Err(error) = flotilla_vfs::local::AcceptedOptions::parse(&storage.accept_missing_options) {
+            found.note(&key("accept_missing_options"), error, "give the names that the node's refusal shows");
+        }
         if !storage.path.is_absolute() {
             let path = storage.path.display();
             found.note(&key("path"), format!("{path} is not absolute"), "begin it with /");

@@ -58,6 +58,8 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
             let remedy =
                 "make or mount it; its owner must be the service's user, who needs the same uid on all machines";
             found.note(&format!("storage[{number}].path"), why, remedy);
+        } else if let Some(why) = mount_problem(storage) {
+            found.note(&format!("storage[{number}].path"), why, "see docs/file-systems.md");
         }
     }
     let is_shown = config.admin.tls.as_ref().is_some_and(|tls| tls.certificate_file.is_none());
@@ -198,6 +200,12 @@ fn probe_storage(path: &Path) -> Option<String> {
     let probed = path.clone();
     std::thread::spawn(move || to.send(storage_problem(&probed)));
     answer.recv_timeout(STORAGE_TIMEOUT).unwrap_or_else(|_| Some(format!("{} does not answer", path.display())))
+}
+
+/// Returns why a node would refuse the options with which a storage is mounted.
+fn mount_problem(storage: &super::StorageSection) -> Option<String> {
+    let accepted = flotilla_vfs::local::AcceptedOptions::parse(&storage.accept_missing_options).ok()?;
+    accepted.objection(&flotilla_vfs::local::missing_mount_options(&storage.path).ok()?)
 }
 
 fn storage_problem(path: &Path) -> Option<String> {

@@ -64,8 +64,8 @@ pub struct SftpSection {
     /// OpenSSH. A power failure of the storage may then undo acknowledged uploads and removals, and leave a user over
     /// quota.
     pub durability: Durability,
-    /// [When an upload becomes visible](transfers.md#choose-a-mode), numbered as in SFTPGo. 0: at OPEN. 1: at CLOSE. 2:
-    /// at CLOSE, and an interrupted upload can be resumed. A user's or group's `upload_mode` replaces it.
+    /// [When an upload becomes visible](transfers.md#choose-a-mode), numbered as in SFTPGo. 0: at OPEN. 1: at CLOSE, and
+    /// resumes are refused. 2: at CLOSE, and resumes are allowed. A user's or group's `upload_mode` replaces it.
     #[schemars(range(max = 2))]
     pub upload_mode: u8,
     /// How long an interrupted upload can be resumed.
@@ -147,7 +147,7 @@ impl Default for SftpSection {
             umask: None,
             commands: limits.commands,
             file_events: core.file_events,
-            upload_mode: 2,
+            upload_mode: 1,
             keep_hours: (core.keep.as_secs() / 3_600) as u32,
             drain_seconds: limits.drain.as_secs() as u32,
         }

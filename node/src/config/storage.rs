@@ -36,6 +36,10 @@ pub struct StorageSection {
     /// File with the passphrase that [encrypts](encryption.md) the stored files. Set it before the storage's first use,
     /// and never change it.
     pub passphrase_file: Option<PathBuf>,
+    /// The [mount options](file-systems.md#mount-a-share) that the share may lack, such as `["hard"]`. Without them,
+    /// files can be damaged and quotas can count wrongly.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept_missing_options: Vec<String>,
 }
 
 impl StorageSection {

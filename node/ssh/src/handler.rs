@@ -9,8 +9,6 @@ mod exec;
 mod handshake;
 mod host_keys;
 mod keys;
-mod links;
-mod listings;
 mod login;
 mod outlet;
 mod peer;

@@ -70,13 +70,14 @@ mod stat;
 mod symlink;
 mod system;
 mod temporary_names;
+mod torn_reads;
 mod uncaptured;
 mod walk;
 mod writable;
 mod writers;
 
 pub(crate) use destination::Destination;
-pub use mount_options::{NeededOption, missing_mount_options};
+pub use mount_options::{AcceptedOptions, NeededOption, missing_mount_options};
 pub use rename_into::RenameTarget;
 pub use root::LocalRoot;
 use system::{Identity, blocking, identity, stat_of, vfs_error};
@@ -89,6 +90,7 @@ pub struct LocalOptions {
     /// The umask for new files and folders. `None` means 022, combined for folders with the process's umask.
     pub umask: Option<u32>,
     pub counted: CountedSize,
+    pub accepted: AcceptedOptions,
 }
 
 /// File system features that the storage must not use even if they are available, for testing the fallbacks.
@@ -179,6 +181,7 @@ impl Shared {
         require_proc()?;
         let stat = stat_of(&NoGuard::shared(), &folder)?;
         let fs_kind = fs_kind::FsKind::of(&folder, stat.stx_mnt_id);
+        mount_options::require(&name, stat.stx_mnt_id, options.accepted).map_err(|why| refused(&path, &why))?;
         let features = probe::KnownFeatures::find(&name, &path, fs_kind, &folder, options.without).map_err(
             |error| match error {
                 VfsError::Denied => refused(&path, &why_denied(&folder)),
@@ -186,9 +189,6 @@ impl Shared {
                 error => refused(&path, &format!("it cannot be probed: {error}")),
             },
         )?;
-        if fs_kind.is_remote() {
-            mount_options::advise(&name, stat.stx_mnt_id);
-        }
         Ok(Self {
             name,
             path,

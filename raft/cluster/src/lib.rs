@@ -169,6 +169,11 @@ pub trait NodeCallbacks: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether a session on this node has downloaded or written a version of a file (protocol rule 11.12).
+    fn has_seen(&self, _version: SeenVersion) -> bool {
+        false
+    }
+
     /// Returns this node's report, or `None` while it starts. `asked_at` is the asker's time in Unix milliseconds. The
     /// report's intervals are aligned to it, so that the reports of nodes with different clocks can be summed.
     fn report(&self, _asked_at: u64) -> Option<report::NodeReport> {
@@ -310,7 +315,15 @@ pub trait Cluster: Send + Sync + 'static {
     async fn has_stalled(&self, _session: SessionId) -> bool {
         false
     }
+
+    /// Calls [`NodeCallbacks::has_seen`] on any node. Returns `false` if the node does not answer.
+    async fn has_seen(&self, _node: NodeId, _version: SeenVersion) -> bool {
+        false
+    }
 }
+
+/// A digest of a user and of one version of a file.
+pub type SeenVersion = [u8; 16];
 
 /// Generates a UUIDv7 request id from the current time, for a caller that supplied none.
 pub fn new_request_id() -> RequestId {

@@ -59,6 +59,8 @@ pub enum ManageRequest {
     },
     /// Asks whether the client of a session has stalled.
     HasStalled(SessionId),
+    /// Asks whether a session on the node has downloaded or written a version of a file.
+    HasSeen(flotilla_cluster::SeenVersion),
 }
 
 /// The response to a [`ManageRequest`] request.
@@ -77,6 +79,7 @@ pub enum ManageResponse {
     Archive(Vec<u8>),
     Report(Option<Box<NodeReport>>),
     HasStalled(bool),
+    HasSeen(bool),
 }
 
 /// The gRPC metadata key for the [`StoreStart`] in an append response. The value identifies the responding process.

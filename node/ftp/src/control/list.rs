@@ -65,7 +65,7 @@ impl<'c> Client<'_, 'c> {
     pub fn listing_view(&self, format: Format) -> StatView {
         match format {
             Format::Names => StatView::NoSize,
-            _ if self.control.connection.resumes_from_listings() => StatView::ResumeListing,
+            _ if self.control.connection.has(flotilla_session::Habit::ResumesFromListings) => StatView::ResumeListing,
             _ => StatView::Listing,
         }
     }

@@ -37,9 +37,9 @@ impl Control<'_> {
             ("OPTS", "UTF8" | "UTF8 ON" | "UTF8 OFF" | "UTF-8" | "UTF-8 ON") => Reply::new(200, "names are unchanged"),
             ("OPTS", _) => self.select_facts(argument)?,
             ("CLNT", _) => {
-                self.channel.parser.doubles_iac = argument.starts_with(b"lftp/");
                 let name = argument.escape_ascii().map(char::from).take(MAX_CLIENT_NAME);
                 self.connection.set_client_version(name.collect());
+                self.channel.parser.doubles_iac = self.connection.has(flotilla_session::Habit::DoublesIac);
                 Reply::new(200, "OK")
             }
             ("FEAT", _) => self.features(),

@@ -36,6 +36,8 @@ struct Sink<'a> {
     offset: u64,
     line_ends: Option<LineEnds>,
     upload_end: UploadEnd,
+    /// The size that ALLO has announced for a whole file in binary mode, or 0.
+    announced_size: u64,
     /// The open data connection, after a write has failed.
     refused: Option<DataConnection>,
 }
@@ -68,7 +70,11 @@ impl Client<'_, '_> {
         let file = self.session.open(&path.absolute(), flags, SetStat { size, ..SetStat::default() }).await?;
         self.forget_size(&path);
 
-        let mut sink = Sink { file: &*file, offset, line_ends, upload_end: self.upload_end(), refused: None };
+        // In ASCII mode a client sends another number of bytes than its file has.
+        let is_whole_and_binary = truncate && self.control.is_ascii == Some(false);
+        let announced_size = if is_whole_and_binary { size.unwrap_or(0) } else { 0 };
+        let upload_end = self.upload_end();
+        let mut sink = Sink { file: &*file, offset, line_ends, upload_end, announced_size, refused: None };
         let abort_on = match sink.upload_end {
             UploadEnd::Any => AbortOn::Abor,
             UploadEnd::Careful if self.control.protects_data => AbortOn::HangUp,
@@ -126,6 +132,11 @@ impl Sink<'_> {
                 426,
                 "the data ended without TLS close_notify, so it may be incomplete",
             )));
+        }
+        if self.upload_end == UploadEnd::Careful && self.offset < self.announced_size {
+            let text =
+                format!("only {} of the {} bytes that ALLO announced have arrived", self.offset, self.announced_size);
+            return Err(with_advice(Reply::new(426, text)));
         }
         data.close().await;
         Ok(())

@@ -14,6 +14,7 @@ use crate::core::monitor::Monitor;
 use crate::core::registry::Registry;
 use crate::ledger::Ledger;
 use crate::login_monitor::LoginMonitor;
+use crate::session::recent::SeenVersions;
 use crate::storages::Storages;
 
 /// The maximum number of sessions whose clients are checked for liveness in one request.
@@ -26,6 +27,7 @@ pub(crate) struct CoreCallbacks {
     pub login_monitor: Arc<LoginMonitor>,
     pub monitor: Arc<Monitor>,
     pub storages: Arc<Storages>,
+    pub seen_versions: Arc<SeenVersions>,
 }
 
 #[async_impl]
@@ -47,6 +49,10 @@ impl NodeCallbacks for CoreCallbacks {
 
     async fn has_stalled(&self, session: SessionId) -> bool {
         self.registry.has_stalled(session).await
+    }
+
+    fn has_seen(&self, version: flotilla_cluster::SeenVersion) -> bool {
+        self.seen_versions.get(&version).is_some()
     }
 
     async fn storages(&self, request: StorageRequest) -> Vec<String> {

@@ -22,15 +22,11 @@ pub enum DirectObstacle {
 
 impl UploadPlace {
     pub fn mode(self, rules: &Rules) -> UploadMode {
-        if self.has_versions {
-            return UploadMode::Whole;
-        }
-
         match UploadMode::parse(&rules.upload_mode) {
             // Only the node's own setting may show a file before the operator's scanner has seen it.
             Some(UploadMode::Direct) if self.direct_obstacle().is_some() => UploadMode::Whole,
-            Some(mode) => mode,
-            None => self.node_mode,
+            None if self.node_mode == UploadMode::Direct && self.has_versions => UploadMode::Whole,
+            mode => mode.unwrap_or(self.node_mode),
         }
     }
 

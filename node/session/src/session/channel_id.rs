@@ -1,15 +1,17 @@
 //! Remembers through which channel the running request came (protocol rule 11.9).
 //!
-//! Under OpenSSH's `ControlMaster`, the channels of a connection are separate jobs, and none may see another's
-//! unfinished upload. MINA and Commons VFS spread one job over several channels, and need to see it.
+//! The channels of a connection may be separate jobs, and none may see another's unfinished upload. Only some clients
+//! are known to spread one job over several channels.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::{Client, Habit};
 
 /// Names one channel on this node. The default stands for a connection without channels, as in FTP.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct ChannelId {
     number: u64,
-    is_own_job: bool,
+    pub client: Client,
 }
 
 static LAST: AtomicU64 = AtomicU64::new(0);
@@ -17,13 +19,13 @@ static LAST: AtomicU64 = AtomicU64::new(0);
 tokio::task_local!(static CHANNEL: ChannelId);
 
 impl ChannelId {
-    pub fn unique(is_own_job: bool) -> ChannelId {
-        ChannelId { number: LAST.fetch_add(1, Ordering::Relaxed) + 1, is_own_job }
+    pub fn unique(client: Client) -> ChannelId {
+        ChannelId { number: LAST.fetch_add(1, Ordering::Relaxed) + 1, client }
     }
 
     /// Returns whether two channels of a session see the same unfinished uploads and sizes.
     pub(crate) fn shares_job_with(self, other: ChannelId) -> bool {
-        self == other || !(self.is_own_job || other.is_own_job)
+        self == other || (self.client.has(Habit::SharesDrafts) && other.client.has(Habit::SharesDrafts))
     }
 
     /// Wraps the future `work`, so that its file operations belong to this channel.

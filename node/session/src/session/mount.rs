@@ -19,6 +19,7 @@ mod points;
 mod quota;
 mod rename_guard;
 mod route;
+mod seen;
 mod series;
 mod side_names;
 mod writers;
@@ -74,6 +75,7 @@ pub(crate) struct MountState {
     /// The file that the session published last. No other program is likely to be writing it.
     pub last_published: Mutex<Option<InodeName>>,
     series: Mutex<series::Series>,
+    downloads: seen::Downloads,
 
     // The folders above `mount` store their state here. The fields are private, so that no other folder uses them.
     pub resume: crate::session::resume::PerMount,
@@ -140,6 +142,7 @@ impl MountState {
             root: ReadOnly::new(root),
             last_published: Mutex::default(),
             series: Mutex::default(),
+            downloads: Default::default(),
             resume: Default::default(),
             reporting: Default::default(),
             file: Default::default(),

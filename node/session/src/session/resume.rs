@@ -22,7 +22,7 @@ use std::sync::atomic::AtomicBool;
 use parking_lot::Mutex;
 
 pub(crate) use name_state::Found;
-pub(crate) use notes::{replaced_file, target_of};
+pub(crate) use notes::{BARRIER_TIMEOUT, replaced_file, target_of};
 
 use crate::session::mount::Mount;
 

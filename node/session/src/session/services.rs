@@ -80,7 +80,7 @@ impl Default for CoreConfig {
     fn default() -> Self {
         CoreConfig {
             durability: Durability::Close,
-            upload_mode: UploadMode::Resumable,
+            upload_mode: UploadMode::Whole,
             keep: Duration::from_secs(24 * 3_600),
             keep_after: Duration::from_secs(1),
             create_missing_folders: false,
@@ -141,6 +141,7 @@ pub(crate) struct Services {
     pub storages: Arc<Storages>,
     pub open_inodes: OpenInodes,
     pub captures: Captures,
+    pub seen_versions: Arc<super::recent::SeenVersions>,
     pub login_monitor: Arc<LoginMonitor>,
     pub traffic: Arc<Traffic>,
 }

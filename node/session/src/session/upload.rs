@@ -21,9 +21,10 @@ mod written;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use flotilla_drafts::Told;
 use parking_lot::Mutex;
 
-pub(crate) use append_queue::{AppendTurn, Told, outdated_size};
+pub(crate) use append_queue::AppendTurn;
 pub(crate) use draft::{IfTaken, NO_EDITS, PublishGuard, Upload};
 pub(crate) use handle::UploadHandle;
 pub(crate) use opened::Opened;

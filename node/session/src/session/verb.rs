@@ -8,7 +8,7 @@ mod make_dir;
 mod move_objects;
 mod open;
 mod open_dir;
-mod open_overlay;
+mod open_draft;
 mod open_read;
 mod open_upload;
 mod open_write;
@@ -27,6 +27,7 @@ mod set_stat;
 mod space;
 mod stat;
 mod symlink;
+mod take;
 
 use std::sync::Arc;
 
@@ -43,7 +44,11 @@ impl Files for Session {
         open::run(self, path, flags, attributes).await
     }
     async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError> {
-        let view = if self.connection.resumes_from_listings() { StatView::PartsListing } else { StatView::Listing };
+        let view = if self.connection.has(crate::Habit::ResumesFromListings) {
+            StatView::PartsListing
+        } else {
+            StatView::Listing
+        };
         self.open_dir_as(path, view).await
     }
     async fn stat(&self, path: &[u8]) -> Result<FileStat, FileError> {

@@ -228,8 +228,8 @@ pub fn space(id: u32, left: &SpaceLeft) -> Bytes {
 }
 
 /// Builds the reply to `limits@openssh.com`: the maximum packet, read and write sizes, and number of handles.
-pub fn limits(id: u32, open_handles: usize) -> Bytes {
-    numbers(id, &[MAX_PACKET as u64, MAX_TRANSFER as u64, MAX_TRANSFER as u64, open_handles as u64])
+pub fn limits(id: u32, write_length: usize, open_handles: usize) -> Bytes {
+    numbers(id, &[MAX_PACKET as u64, MAX_TRANSFER as u64, write_length as u64, open_handles as u64])
 }
 
 pub fn space_available(id: u32, SpaceLeft { space, .. }: &SpaceLeft) -> Bytes {

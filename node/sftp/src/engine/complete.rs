@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_session::FileError;
+use flotilla_session::{FileError, Habit};
 
 use super::{
     CloseReason, handles,
@@ -29,7 +29,7 @@ impl Job {
     pub async fn run(mut self) {
         let (Some(work), Some(id)) = (self.work.take(), self.ticket.as_ref().map(|ticket| ticket.id)) else { return };
         let files = self.shared.files.as_ref();
-        let channel = self.shared.channel;
+        let channel = self.shared.channel();
         let outcome = match work {
             Work::Path(work) if work.opens() && self.is_out_of_handles() => FileError::TooManyHandles.into(),
             Work::Path(work) => channel.scope(work.run(id, files)).await,
@@ -63,7 +63,14 @@ impl Job {
 
     fn end(&mut self, outcome: Outcome) {
         if let Some(ticket) = self.ticket.take() {
-            self.shared.change_and_notify(|state, next| complete(state, next, ticket, outcome));
+            let ignores_close = self.shared.channel().client.has(Habit::IgnoresClose);
+            self.shared.change_and_notify(|state, next| match outcome {
+                Outcome::Closed(Err(failure)) if ignores_close => {
+                    state.schedule.done(ticket, 0);
+                    state.end_and_close(CloseReason::FailedClose(failure.to_string()), next);
+                }
+                outcome => complete(state, next, ticket, outcome),
+            });
         }
     }
 }

@@ -1,12 +1,15 @@
 //! Parses each incoming packet, and either answers it at once or schedules a job for it.
 
-use flotilla_session::FileError;
+use std::sync::Arc;
+
+use flotilla_session::{ChannelId, Client, FileError, Habit};
 use flotilla_vfs::VfsError;
 
 use super::{
     CloseReason, Engine, InlineSink,
     handles::Handle,
     inline::InlineContext,
+    progress::{Progress, random_write_length},
     schedule::Payload,
     shared::{DeferredEffects, State},
     work::{HandleWork, PathWork, Target, read_cached},
@@ -57,6 +60,7 @@ impl Engine {
             return Err(CloseReason::Protocol("unexpected INIT".to_owned()));
         }
         self.initialized = true;
+        self.shared.channel.get_or_init(|| ChannelId::unique(Client::of(&self.shared.config.banner, version)));
         inline.answer(&self.shared, reply::version());
         Ok(())
     }
@@ -76,11 +80,15 @@ impl Engine {
                 self.on_handle(id, handle, HandleWork::SetStat(attributes), inline).await
             }
             Request::ReadDir { id, handle } => self.on_handle(id, handle, HandleWork::ReadDir, inline).await,
-            Request::Open { id, path, flags, attributes } => {
-                self.on_path(id, PathWork::Open { path: path.into(), flags, attributes }, inline).await
+            Request::Open { id, path, mut flags, attributes } => {
+                flags.follows_reconnect = self.client().has(Habit::RetriesWrongly) && !self.has_got_real_path;
+                let writes = flags.write || flags.append;
+                let progress =
+                    writes.then(|| Arc::new(Progress::new(self.client(), self.write_length, flags, attributes)));
+                self.on_path(id, PathWork::Open { path: path.into(), flags, attributes, progress }, inline).await
             }
             Request::OpenDir { id, path } => {
-                let large_replies = self.shared.config.large_listings;
+                let large_replies = self.client().has(Habit::LargeListings);
                 self.on_path(id, PathWork::OpenDir { path: path.into(), large_replies }, inline).await
             }
             Request::Stat { id, path } => self.on_path(id, PathWork::Stat { path: path.into() }, inline).await,
@@ -95,7 +103,10 @@ impl Engine {
             Request::RemoveDir { id, path } => {
                 self.on_path(id, PathWork::RemoveDir { path: path.into() }, inline).await
             }
-            Request::RealPath { id, path } => self.on_path(id, PathWork::RealPath { path: path.into() }, inline).await,
+            Request::RealPath { id, path } => {
+                self.has_got_real_path = true;
+                self.on_path(id, PathWork::RealPath { path: path.into() }, inline).await
+            }
             Request::Rename { id, from, to } if self.shared.config.rename_replaces => {
                 self.on_path(id, PathWork::PosixRename { from: from.into(), to: to.into() }, inline).await
             }
@@ -104,7 +115,7 @@ impl Engine {
             }
             Request::ReadLink { id, path } => self.on_path(id, PathWork::ReadLink { path: path.into() }, inline).await,
             Request::Symlink { id, target, link } => {
-                let (target, link) = if self.shared.config.links_come_first { (link, target) } else { (target, link) };
+                let (target, link) = if self.client().has(Habit::LinkFirst) { (link, target) } else { (target, link) };
                 self.on_path(id, PathWork::Symlink { target: target.into(), link: link.into() }, inline).await
             }
             Request::Extended { id, request } => self.extended(id, request, inline).await,
@@ -145,7 +156,8 @@ impl Engine {
                 };
             }
             ExtendedRequest::Limits => {
-                inline.answer(&self.shared, reply::limits(id, self.shared.config.open_handles));
+                let write_length = *self.write_length.get_or_insert_with(random_write_length);
+                inline.answer(&self.shared, reply::limits(id, write_length, self.shared.config.open_handles));
                 return Ok(());
             }
             ExtendedRequest::Unknown { .. } => {

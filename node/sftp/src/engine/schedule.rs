@@ -120,6 +120,13 @@ impl Schedule {
         self.handles.get(handle).filter(|open| !open.closing).map(|open| &open.target)
     }
 
+    /// Returns the writable handles whose CLOSE has not arrived.
+    pub fn open_uploads(&self) -> Vec<Handle> {
+        let is_upload =
+            |open: &OpenHandle| !open.closing && matches!(open.target, Target::File { progress: Some(_), .. });
+        self.handles.iter().filter(|(_, open)| is_upload(open)).map(|(handle, _)| handle).collect()
+    }
+
     pub fn add_handle(&mut self, target: Target, path: Vec<u8>) -> Handle {
         self.handles.insert(OpenHandle {
             target,

@@ -1,6 +1,9 @@
 //! The state that the engine and its jobs share: the schedule, the unsent replies, and whether the session has ended.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, OnceLock},
+};
 
 use flotilla_session::{ChannelId, Files, OpenFile};
 use parking_lot::{Mutex, MutexGuard};
@@ -19,7 +22,8 @@ use super::{
 
 pub(super) struct EngineCore {
     pub files: Arc<dyn Files>,
-    pub channel: ChannelId,
+    /// Set at INIT, whose version helps to tell clients apart.
+    pub channel: OnceLock<ChannelId>,
     pub out: Arc<dyn ReplySink>,
     pub config: Config,
     state: Mutex<State>,
@@ -137,7 +141,7 @@ impl EngineCore {
         state.schedule.start = files.start_path().to_vec();
         Self {
             files,
-            channel: ChannelId::unique(config.is_own_job),
+            channel: OnceLock::new(),
             out,
             config,
             state: Mutex::new(state),
@@ -145,6 +149,10 @@ impl EngineCore {
             client_gone: watch::Sender::new(false),
             runtime: Runtime::current(),
         }
+    }
+
+    pub fn channel(&self) -> ChannelId {
+        self.channel.get().copied().unwrap_or_default()
     }
 
     pub fn lock(&self) -> MutexGuard<'_, State> {

@@ -14,12 +14,16 @@ pub(super) use on_path::PathWork;
 pub(super) use read_dir::{Listing, REPLY_BYTES as LISTING_REPLY_BYTES};
 use tokio::sync::Mutex;
 
+use super::progress::Progress;
+
 /// The file or directory that a handle refers to.
 #[derive(Clone)]
 pub(super) enum Target {
     File {
         file: Arc<dyn OpenFile>,
         append: bool,
+        /// Set if the handle can write.
+        progress: Option<Arc<Progress>>,
     },
     /// An open directory. Its requests run one at a time, so the lock is never contended.
     Directory(Arc<Mutex<Listing>>),

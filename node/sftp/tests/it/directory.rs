@@ -52,8 +52,8 @@ async fn pipelined_readdirs_of_one_handle_are_answered_in_turn() {
 
 #[tokio::test]
 async fn a_reply_is_filled_to_the_size_that_its_client_takes() {
-    for (large_listings, sizes) in [(false, 31_000..32_000), (true, 59_000..60_000)] {
-        let mut rig = Rig::with(Config { large_listings, ..Config::default() }).await;
+    for (banner, sizes) in [("SSH-2.0-Ganymed", 31_000..32_000), ("SSH-2.0-OpenSSH_9.2", 59_000..60_000)] {
+        let mut rig = Rig::with(Config { banner: banner.into(), ..Config::default() }).await;
         rig.gates.entries.store(1000, Ordering::Relaxed);
         rig.feed(&packet::open_dir(1, "d")).await;
         let handle = rig.reply_to(1).await.handle();

@@ -144,6 +144,7 @@ impl Handler {
             Some(ChannelStage::Serving(serving)) => {
                 let outlet = Arc::clone(&serving.outlet);
                 self.channels.stages.insert(id, ChannelStage::Closing(Arc::clone(&outlet)));
+                serving.engine.note_eof();
                 let ended = end(*serving);
                 let ended = async move {
                     ended.await;

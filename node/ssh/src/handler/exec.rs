@@ -42,7 +42,8 @@ impl Handler {
             ChannelStage::Running(RunningCommand { input: Some(fed), outlet: Arc::clone(&outlet), _guards }),
         );
         session.channel_success(id)?;
-        let channel = flotilla_session::ChannelId::unique(super::subsystem::shares_connections(session.remote_sshid()));
+        let channel =
+            flotilla_session::ChannelId::unique(flotilla_session::Client::of(self.peer.connection.client(), 0));
         let streams = Streams { input: BufReader::new(input), output, gone };
         let served = async move {
             let running = channel.scope(command.run(files, streams));

@@ -14,7 +14,7 @@ use tracing::Instrument;
 
 use super::channels::{ChannelStage, SftpChannel, Slot, end, spawn_end};
 use super::outlet::{InlineSender, Outlet};
-use super::{Handler, HandlerError, links, listings, refuse};
+use super::{Handler, HandlerError, refuse};
 
 /// The maximum number of bytes buffered before the engine starts. Clients send INIT without waiting for our answer, but
 /// have no reason to send more than a few requests.
@@ -54,11 +54,6 @@ pub(super) fn buffer_early(early: &mut Vec<u8>, data: &[u8]) -> bool {
     fits
 }
 
-/// Returns whether a client runs separate jobs on the channels of one connection.
-pub(super) fn shares_connections(client_version: &[u8]) -> bool {
-    client_version.starts_with(b"SSH-2.0-OpenSSH")
-}
-
 impl Handler {
     pub(super) fn start_subsystem(
         &mut self,
@@ -76,9 +71,7 @@ impl Handler {
             _ => return refuse::silently(id, session),
         };
         let mut config = self.peer.shared.config.engine.clone();
-        config.links_come_first = links::come_first(session.remote_sshid());
-        config.large_listings = listings::may_be_large(session.remote_sshid());
-        config.is_own_job = shares_connections(session.remote_sshid());
+        config.banner = self.peer.connection.client().to_owned();
         let stage = begin(id, files, handle, outlet, config, session)?;
         self.channels.stages.insert(id, stage);
         Ok(())

@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{Gid, Statx, Uid, XattrFlags};
 use rustix::io::Errno;
 
-use crate::{FileKind, GuardRef, VfsResult};
+use crate::{FileKind, GuardRef, VfsError, VfsResult};
 
 use super::fs_kind::FsKind;
 use super::inherit::{NFS4_ACL, NewMode, read_acl};
@@ -13,6 +13,8 @@ use super::set_stat::mode_of;
 use super::system::{MODE_BITS, attempt, guarded, kind, stat_of, vfs_error};
 
 pub(super) const ACL: &str = "system.posix_acl_access";
+/// Linux's SMB client reads the security descriptor under this name, and writes its DACL.
+const SMB_ACL: &str = "system.cifs_acl";
 
 /// Restores the mode bits that the process's umask removed from a new file.
 /// Returns the file's metadata from before the change.
@@ -72,7 +74,19 @@ pub(super) fn copy_attributes(
     if has_mode {
         guarded(guard, || rustix::fs::fchmod(new, mode_of(mode)))?;
     }
-    Ok(owner == Copied::Changed || has_mode)
+
+    let has_smb_acl = fs_kind == FsKind::Smb && copy_smb_acl(old, new, guard)?;
+    Ok(owner == Copied::Changed || has_mode || has_smb_acl)
+}
+
+/// Returns whether the upload changed. Fails if it cannot get the ACL, because its folder's may admit more people.
+fn copy_smb_acl(old: &OwnedFd, new: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
+    let Some(acl) = read_acl(old, SMB_ACL, guard)? else { return Ok(false) };
+
+    match set_acl(new, SMB_ACL, Some(&acl), guard)? {
+        Copied::Refused => Err(VfsError::Invalid("the service may not give the upload the ACL of the old file")),
+        copied => Ok(copied == Copied::Changed),
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -19,6 +19,7 @@ use super::fs_kind::{FsKind, fstat_fresh};
 use super::place::EntryRef;
 use super::set_stat::set_file;
 use super::system::{file_stat, guarded, vfs_error};
+use super::torn_reads::TornReads;
 use super::writers::{has_lost_its_name, has_other_mark, unmark_writer};
 
 /// The read-ahead to request from the kernel when a sequential reader misses the page cache.
@@ -40,11 +41,14 @@ pub(super) struct LocalFile {
     /// The parent folder, until the file's first sync has synced it too. If the file was created with EXCL, its
     /// directory entry may not be durable before that.
     named_in: Mutex<Option<Arc<OwnedFd>>>,
+    /// Set for a download from NFS.
+    torn_reads: Option<TornReads>,
 }
 
 impl LocalFile {
     /// Wraps an open file. Handles that write pass the parent folder as `named_in`.
     pub(super) fn new(shared: Arc<Shared>, file: OwnedFd, inode: InodeName, named_in: Option<Arc<OwnedFd>>) -> Self {
+        let torn_reads = (shared.fs_kind.is_nfs() && named_in.is_none()).then(TornReads::default);
         let named_in = Mutex::new(named_in);
         let descriptor = Descriptor::new(file, &shared.io);
         if shared.fs_kind.is_remote() {
@@ -59,6 +63,7 @@ impl LocalFile {
             appends: false,
             appender: Arc::default(),
             named_in,
+            torn_reads,
         }
     }
 
@@ -97,7 +102,12 @@ impl File for LocalFile {
     }
 
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
-        self.reader.read(&self.shared, self.descriptor.clone(), offset, len, guard).await
+        let data = self.reader.read(&self.shared, self.descriptor.clone(), offset, len, guard).await?;
+
+        if let Some(torn_reads) = self.torn_reads.as_ref().filter(|torn_reads| torn_reads.is_last(offset, len)) {
+            torn_reads.check(&self.stat(guard).await?)?;
+        }
+        Ok(data)
     }
 
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
@@ -140,6 +150,9 @@ impl File for LocalFile {
         let stat =
             file_stat(&self.shared.io.run(move || fstat_fresh(&guard, &**file)).await.map_err(VfsError::on_open_file)?);
         self.reader.size.store(stat.size, Ordering::Relaxed);
+        if let Some(torn_reads) = &self.torn_reads {
+            torn_reads.note(&stat);
+        }
         Ok(stat)
     }
 

@@ -38,6 +38,35 @@ const NUMBERS: NeededOption = NeededOption {
     harm: "nodes cannot tell files apart, so quotas can count one file twice, or two as one",
 };
 
+const ALL: [NeededOption; 7] = [NAMES, HARD, NFS_LOCKS, SMB_LOCKS, STRICT, SIZES, NUMBERS];
+
+/// The needed options that an operator has chosen to do without.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct AcceptedOptions([bool; ALL.len()]);
+
+impl AcceptedOptions {
+    pub fn parse(names: &[String]) -> Result<Self, String> {
+        let known = ALL.map(|option| option.name);
+        match names.iter().find(|name| !known.contains(&name.as_str())) {
+            Some(name) => Err(format!("{name:?} is none of {known:?}")),
+            None => Ok(AcceptedOptions(known.map(|known| names.iter().any(|name| name == known)))),
+        }
+    }
+
+    /// Returns why a mount that lacks the options `missing` is refused, unless all of them are accepted.
+    pub fn objection(self, missing: &[NeededOption]) -> Option<String> {
+        let mut objections = Vec::new();
+        for (option, is_accepted) in ALL.into_iter().zip(self.0) {
+            if missing.contains(&option) && !is_accepted {
+                objections.push(format!("its mount lacks {}, so {}", option.name, option.harm));
+            }
+        }
+
+        let remedy = "mount it with each such option, or list the option in the storage's accept_missing_options";
+        (!objections.is_empty()).then(|| format!("{}: {remedy}", objections.join("; ")))
+    }
+}
+
 /// Returns the needed options that the mount at `path` lacks now. The lookup of `path` blocks if its share hangs.
 ///
 /// This cannot see whether all nodes mount the same export with the same NFS version, or whether the server has
@@ -58,13 +87,17 @@ pub(super) fn is_uncached_nfs4(mount: u64) -> bool {
     kind == "nfs4" && options.split(',').any(|option| option == NAMES.name)
 }
 
-/// Logs a warning for each mount option that a cluster needs and the storage's mount lacks. `mount` is the mount id
-/// from `statx`.
-pub(super) fn advise(storage: &str, mount: u64) {
+/// Fails if the storage's mount lacks an option that is not accepted, and warns of the accepted ones. `mount` is the
+/// mount id from `statx`.
+pub(super) fn require(storage: &str, mount: u64, accepted: AcceptedOptions) -> Result<(), String> {
     let lines = mount_table().unwrap_or_default();
-    let Some((kind, options)) = lines.lines().find_map(|line| read(line, mount)) else { return };
+    let Some((kind, options)) = lines.lines().find_map(|line| read(line, mount)) else { return Ok(()) };
 
-    for NeededOption { name, harm } in check_options(kind, options) {
+    let missing = check_options(kind, options);
+    if let Some(objection) = accepted.objection(&missing) {
+        return Err(objection);
+    }
+    for NeededOption { name, harm } in missing {
         let advice = format!("{harm}: mount it with {name}");
         tracing::warn!(storage, kind, options, advice, "share lacks a mount option");
     }
@@ -76,6 +109,7 @@ pub(super) fn advise(storage: &str, mount: u64) {
             "what this file system remembers of names and sizes cannot be seen from here (docs/file-systems.md)"
         );
     }
+    Ok(())
 }
 
 /// Reads the table of all mounts. Any of them may have a name that is not UTF-8.
@@ -133,6 +167,15 @@ mod tests {
         for (line, mount) in [(NFS, 6), (NFS, 28), ("", 1), ("61 28 - nfs4", 61)] {
             assert_eq!(read(line, mount), None, "{line}");
         }
+    }
+
+    #[test]
+    fn only_the_options_that_are_named_are_accepted() {
+        let accepted = AcceptedOptions::parse(&["hard".into()]).unwrap();
+
+        assert_eq!(accepted.objection(&[HARD]), None);
+        assert!(accepted.objection(&[HARD, NAMES]).unwrap().starts_with("its mount lacks lookupcache=none, so an"));
+        assert!(AcceptedOptions::parse(&["soft".into()]).is_err());
     }
 
     #[test]

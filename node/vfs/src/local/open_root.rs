@@ -10,7 +10,8 @@ use rustix::io::Errno;
 use crate::{GuardRef, NoGuard, Owner, VfsError, VfsResult};
 
 use super::Shared;
-use super::fs_kind::fstat_fresh;
+use super::attributes::{ACL, set_acl};
+use super::inherit::DEFAULT_ACL;
 use super::internal_dir::is_internal;
 use super::owner::Ownership;
 use super::resolve::check_path;
@@ -90,8 +91,8 @@ pub(super) fn make_folders(
 ) -> VfsResult<Arc<OwnedFd>> {
     check_root_path(path)?;
     let (mut folder, mut was_made) = (shared.folder.clone(), false);
-    for (depth, part) in path.split('/').filter(|part| !part.is_empty()).enumerate() {
-        let entered = enter_or_make(shared, &folder, part, depth, guard)?;
+    for part in path.split('/').filter(|part| !part.is_empty()) {
+        let entered = enter_or_make(shared, &folder, part, guard)?;
         (folder, was_made) = (Arc::new(entered.0), entered.1);
     }
     // Change only the root's owner. The folders above it may be other users' roots.
@@ -111,39 +112,25 @@ fn check_root_path(path: &str) -> VfsResult<()> {
 }
 
 /// Opens or creates a folder. Also returns whether it was missing.
-fn enter_or_make(
-    shared: &Shared,
-    parent: &OwnedFd,
-    name: &str,
-    depth: usize,
-    guard: &GuardRef,
-) -> VfsResult<(OwnedFd, bool)> {
+fn enter_or_make(shared: &Shared, parent: &OwnedFd, name: &str, guard: &GuardRef) -> VfsResult<(OwnedFd, bool)> {
     if let Some(folder) = enter(shared, parent, name, guard)? {
         return Ok((folder, false));
     }
 
-    // The storage's top folder shares nothing, because platforms give whole volumes a group or an ACL.
-    let mode = if depth == 0 { Mode::RWXU } else { mode_below(shared, parent, guard)? };
-    match attempt(guard, || rustix::fs::mkdirat(parent, name, mode))? {
-        Ok(()) | Err(Errno::EXIST) => {}
+    let is_new = match attempt(guard, || rustix::fs::mkdirat(parent, name, Mode::RWXU))? {
+        Ok(()) => true,
+        Err(Errno::EXIST) => false,
         Err(errno) => return Err(vfs_error(errno)),
-    }
+    };
     let folder = enter(shared, parent, name, guard)?.ok_or(VfsError::NotFound)?;
+
+    // The mode masks an inherited ACL, but a client's chmod would let its system users in.
+    if is_new {
+        set_acl(&folder, ACL, None, guard)?;
+        set_acl(&folder, DEFAULT_ACL, None, guard)?;
+    }
     guarded(guard, || rustix::fs::fsync(parent))?;
     Ok((folder, true))
-}
-
-/// Returns the mode of a new folder on the path to a root. It is private, unless `parent` has a default ACL.
-///
-/// The group bits then only set the mask. Without a default ACL they would be rights, and the parent's may be a mask.
-fn mode_below(shared: &Shared, parent: &OwnedFd, guard: &GuardRef) -> VfsResult<Mode> {
-    let above = fstat_fresh(guard, parent)?;
-    let mask = shared.new_mode(parent, u32::from(above.stx_mode) & 0o070, guard)?;
-
-    if mask.is_under_acl {
-        return Ok(Mode::RWXU | Mode::from_raw_mode(mask.bits));
-    }
-    Ok(Mode::RWXU)
 }
 
 /// Opens one folder on the path to a root. Refuses symlinks, because a client that owns a parent folder could redirect

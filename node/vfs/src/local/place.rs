@@ -10,6 +10,9 @@ use crate::{GuardRef, NoGuard, VfsError, VfsResult};
 use super::Shared;
 use super::system::guarded;
 
+const LINK_FORBIDDEN: VfsError =
+    VfsError::Invalid("the service needs write access to rename this file on this share: use posix-rename");
+
 /// A name in an open folder.
 pub(super) type EntryRef<'a> = (&'a OwnedFd, &'a [u8]);
 
@@ -39,6 +42,19 @@ impl Shared {
             Err(error) if !self.features().capability.no_replace && forbids_link(&error) => {
                 self.check_and_rename(guard, from, to)
             }
+            placed => placed,
+        }
+    }
+
+    /// Like [`Self::move_private`], but refuses a file that the storage could link and may not. Its rename could
+    /// replace an upload that was just acknowledged.
+    pub(super) fn move_to_free_name(&self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
+        if self.features().capability.no_replace || !self.features().moves_by_link {
+            return self.move_private(guard, from, to);
+        }
+
+        match self.place_new(guard, from, to) {
+            Err(error) if forbids_link(&error) => Err(LINK_FORBIDDEN),
             placed => placed,
         }
     }

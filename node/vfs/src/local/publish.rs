@@ -3,6 +3,7 @@
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::fs::{RenameFlags, Statx};
 use rustix::io::Errno;
@@ -26,6 +27,9 @@ use super::system::{attempt, identity, kind, lease_only, stat_of, vfs_error};
 const TRIES: usize = 64;
 /// The maximum number of attempts to publish into a folder that somebody removes again and again.
 const FOLDER_TRIES: usize = 8;
+
+/// How long a share's answer about the upload's folder is trusted (protocol rule 8.7).
+const TRUSTED_FOR: Duration = Duration::from_secs(1);
 
 /// The outcome of one attempt to publish.
 enum PublishOutcome {
@@ -52,7 +56,7 @@ impl StagedFile {
 
     /// Runs `place`, which moves a file into the destination's folder. Makes that folder again if it was removed.
     pub(super) fn in_destination<T>(&self, guard: &GuardRef, place: impl Fn(&Target) -> VfsResult<T>) -> VfsResult<T> {
-        self.follow_moved_folder(guard);
+        self.follow_moved_folder(guard)?;
         for _ in 0..FOLDER_TRIES {
             match place(&self.target()) {
                 Err(VfsError::NotFound) if self.stage() == Stage::Staged => {}
@@ -105,7 +109,9 @@ impl StagedFile {
         if let Err(error) = self.descriptor() {
             return Some(Err(error));
         }
-        self.follow_moved_folder(guard);
+        if !self.note_folder_path(guard).unwrap_or(false) {
+            return None;
+        }
         match self.take_free_name(&self.target(), guard) {
             Ok(PublishOutcome::Done(None)) => Some(Ok(())),
             Ok(_) | Err(VfsError::NotFound) => None,
@@ -113,20 +119,36 @@ impl StagedFile {
         }
     }
 
-    /// Updates the destination's path, for the upload's event. A removed folder keeps the path that it had.
-    fn follow_moved_folder(&self, guard: &GuardRef) {
-        let mut target = self.target();
-        if let Ok(folder) = target.root.path_below(&target.folder, guard)
-            && !folder.ends_with(b" (deleted)")
-        {
-            let path = join(folder, &target.name);
-            // The recorded folders are those of the old path.
-            if path != target.path {
-                target.path = path;
-                target.folders = Arc::default();
-                self.set_target(target);
-            }
+    /// Lets the upload follow its folder within the root. If the folder has left the root, the upload takes the folder
+    /// that has the old path now, and makes it if needed.
+    fn follow_moved_folder(&self, guard: &GuardRef) -> VfsResult<()> {
+        if !self.note_folder_path(guard)? {
+            self.set_target(self.target().with_folders_restored(guard)?);
         }
+        Ok(())
+    }
+
+    /// Updates the destination's path, for the upload's event. A removed folder keeps the path that it had. Returns
+    /// `false` if the folder may have left the root.
+    fn note_folder_path(&self, guard: &GuardRef) -> VfsResult<bool> {
+        let mut target = self.target();
+        let folder = match target.root.path_below(&target.folder, guard) {
+            Err(VfsError::NotFound) => return Ok(false),
+            found => found?,
+        };
+
+        let is_root = folder.is_empty();
+        let path = join(folder.clone(), &target.name);
+        // The recorded folders are those of the old path.
+        if path != target.path && !folder.ends_with(b" (deleted)") {
+            target.path = path;
+            target.folders = Arc::default();
+            self.set_target(target);
+        }
+
+        // The kernel does not notice another machine's rename, so only a new lookup shows where the folder is.
+        let may_be_outdated = self.staging.fs_kind.is_remote() && self.began.elapsed() > TRUSTED_FOR;
+        Ok(is_root || !may_be_outdated)
     }
 
     fn capture(&self, name: Option<String>, target: &Target) -> LocalCapture {

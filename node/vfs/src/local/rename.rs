@@ -35,7 +35,7 @@ impl Rename<'_> {
         shared.require_free(self.guard, self.to.place())?;
 
         let source = self.set_source_aside()?;
-        let moved = shared.move_private(self.guard, source.place(), self.to.place());
+        let moved = shared.move_to_free_name(self.guard, source.place(), self.to.place());
         source.settle(moved)
     }
 

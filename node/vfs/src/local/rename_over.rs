@@ -112,7 +112,7 @@ impl Rename<'_> {
         if !shared.features().capability.no_replace && self.authorize_replace(FileKind::File).is_ok() {
             return shared.fs_kind.rename_plainly(self.guard, held, self.to.place());
         }
-        shared.move_private(self.guard, held, self.to.place())
+        shared.move_to_free_name(self.guard, held, self.to.place())
     }
 
     /// Returns `None` if the file at the target has vanished.

@@ -121,10 +121,10 @@ async fn compare_new_files(top: &Path) {
     root.set_stat(b"", same_mode, &free()).await.unwrap();
     assert_eq!(access(&top.join("group")).1, 0o042_770, "a chmod that changes nothing keeps the setgid bit");
 
-    // The last root lies in the storage's top folder, and in a private one.
-    for (path, rights) in [("group/ann/in", 0o700), ("acl/ann/in", 0o770), ("plain/ann", 0o700), ("new/ann", 0o700)] {
+    for path in ["group/ann/in", "acl/ann/in", "plain/ann", "new/ann"] {
         storage.open_root(path, ACCOUNT).await.unwrap();
-        assert_eq!(access(&top.join(path)).1 & 0o777, rights, "{path}");
+        let (_, mode, acl) = access(&top.join(path));
+        assert_eq!((mode & 0o777, acl), (0o700, vec![]), "a new root is private: {path}");
     }
 }
 

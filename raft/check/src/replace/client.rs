@@ -1,6 +1,6 @@
 //! The client that uploads, and the server's decision at its OPEN.
 
-use flotilla_drafts::{Action, Draft, Flags, LastSize, NameState, Start, decide};
+use flotilla_drafts::{Action, Draft, Flags, LastSize, Mode, NameState, Start, decide};
 
 use super::server::{NoteState, Phase};
 use super::{Block, ModelState, NEW, ReplaceModel, Variant};
@@ -203,6 +203,6 @@ impl ReplaceModel {
             Some(_) => LastSize::OfOtherContent,
         };
         let stored = (!s.stored.is_empty()).then_some(s.stored.len() as u64);
-        NameState { stored, draft, last_size, uploads_in_place: false }
+        NameState { stored, draft, last_size, mode: Mode::Resumable, ..NameState::default() }
     }
 }

@@ -21,6 +21,8 @@ use crate::session::mount::{Mount, ReadOnly};
 pub(crate) struct InPlaceFile {
     mount: Mount,
     pub stored: Arc<StoredFile>,
+    /// The file as it was at the OPEN.
+    pub opened: FileStat,
     number: u64,
     read: bool,
     append: bool,
@@ -35,7 +37,7 @@ impl InPlaceFile {
     /// selects whether writes append to the file.
     pub fn open(
         mount: Mount,
-        file: (ReadOnly<dyn File>, InodeHandle),
+        (file, opened): ((ReadOnly<dyn File>, InodeHandle), FileStat),
         transfer: Transfer,
         read: bool,
         append: Option<bool>,
@@ -45,6 +47,7 @@ impl InPlaceFile {
         let open = Arc::new(InPlaceFile {
             mount: mount.clone(),
             stored: StoredFile::new(&mount, file, transfer.path().clone(), append.is_some()),
+            opened,
             number,
             read,
             append: append == Some(true),
@@ -72,6 +75,7 @@ impl InPlaceFile {
 
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         self.stored.writable_inode()?;
+        self.state.check()?;
         if !data.is_empty() {
             self.transfer.note_change();
         }
@@ -87,6 +91,7 @@ impl InPlaceFile {
 
     async fn resize(&self, work: &Work, size: u64) -> Result<(), FileError> {
         self.stored.writable_inode()?;
+        self.state.check()?;
         self.mount.check_size(size)?;
         let change = self.mount.begin_change(work).await?;
         let old_size = self.stored.file.fstat(&work.guard).await.ok().map(|found| found.size);
@@ -113,7 +118,9 @@ impl InPlaceFile {
         let work = self.mount.begin().await?;
         let durability = self.mount.config().durability;
         self.stored.file.flush(durability, &work.guard).await.map_err(|error| self.mount.failure(error))?;
-        self.mount.before_answer(&work).await
+
+        // Beginning a change also does what `before_answer` does.
+        self.stored.check_stored(&self.mount, &self.mount.begin_change(&work).await?).await
     }
 
     async fn end(&self, outcome: Result<(), FileError>) -> Result<(), FileError> {
@@ -172,6 +179,11 @@ impl OpenFile for InPlaceFile {
         self.state.note(self.write_charged(offset, data).await)
     }
 
+    /// A write that overtook a refused one would leave zeros in the file.
+    fn needs_ordered_writes(&self) -> bool {
+        true
+    }
+
     async fn stat(&self) -> Result<FileStat, FileError> {
         let work = self.mount.begin().await?;
         self.stored.file.fstat(&work.guard).await.map_err(|error| self.mount.failure(error))
@@ -189,6 +201,15 @@ impl OpenFile for InPlaceFile {
             let change = self.mount.begin_change(&work).await?;
             let done = self.stored.file.writable(&change).set_stat(others, &work.guard).await;
             done.map_err(|error| self.mount.failure(error))?;
+
+            if self.stored.is_writable() {
+                self.stored.check_named(&self.mount, &change).await?;
+            }
+            if others.times.is_some()
+                && let Ok(touched) = self.stored.file.fstat(&work.guard).await
+            {
+                self.mount.note_seen(&touched);
+            }
         }
         self.mount.log_attributes(self.transfer.path(), wanted);
         Ok(())

@@ -25,6 +25,15 @@ impl Mount {
         self.all_open_stored().into_iter().filter(move |stored| stored.file.inode() == inode)
     }
 
+    /// Returns the files that the job has open for writing under this path.
+    pub(crate) fn written_at(&self, path: &VPath) -> Vec<Arc<StoredFile>> {
+        let mut all = self.all_open_stored();
+        all.retain(|stored| {
+            stored.is_writable() && stored.channel.shares_job_with(self.channel) && stored.path() == *path
+        });
+        all
+    }
+
     /// Returns whether the file holds an upload whose event is still to come.
     pub(crate) fn is_unreported(&self, inode: InodeName) -> bool {
         self.open_stored_with(inode).any(|stored| stored.is_unreported.load(Ordering::Acquire))

@@ -44,6 +44,8 @@ pub(crate) struct StoredFile {
     inode_handle: Mutex<Option<InodeHandle>>,
     has_changed: AtomicBool,
     is_removed: AtomicBool,
+    /// Whether the job itself has removed the file. Programs go on using such a temporary file.
+    pub is_removed_by_job: AtomicBool,
     /// The file as it was at the client's last `fsync`.
     synced: Mutex<Option<Synced>>,
 }
@@ -65,6 +67,7 @@ impl StoredFile {
             inode_handle: Mutex::new(Some(inode_handle)),
             has_changed: AtomicBool::new(false),
             is_removed: AtomicBool::new(false),
+            is_removed_by_job: AtomicBool::new(false),
             synced: Mutex::default(),
         });
         mount.add_open_stored(&stored);
@@ -104,7 +107,7 @@ impl StoredFile {
 
         if length > 0 {
             // A download of a replaced file may still run, and must not get the bytes of a refused write.
-            self.check_not_replaced(mount, change).await?;
+            self.check_named(mount, change).await?;
             if let Position::At(offset) = position {
                 mount.keep_before_edit(change, &self.path(), offset, Loss::Edit).await?;
             }
@@ -135,27 +138,36 @@ impl StoredFile {
             change.account.mark();
             return Err(mount.failure(error));
         }
-        self.check_not_replaced(mount, change).await
+        self.check_named(mount, change).await
     }
 
     pub async fn resize(&self, mount: &Mount, change: &Change<'_>, size: u64) -> Result<(), FileError> {
         mount.keep_before_edit(change, &self.path(), size, Loss::Content).await?;
         self.has_changed.store(true, Ordering::Release);
         resize(mount, change, self.file.writable(change), self.writable_inode()?, size).await?;
-        self.check_not_replaced(mount, change).await
+        self.check_named(mount, change).await
     }
 
-    /// Fails if another file has taken this one's place, because the change is then in no file. A file that was only
-    /// removed stays usable, as programs expect of a temporary one.
-    async fn check_not_replaced(&self, mount: &Mount, change: &Change<'_>) -> Result<(), FileError> {
+    /// Fails if another job has removed or replaced the file, because a change is then in no file.
+    pub async fn check_named(&self, mount: &Mount, change: &Change<'_>) -> Result<(), FileError> {
+        if self.is_removed_by_job.load(Ordering::Acquire) {
+            return Ok(());
+        }
         if !self.file.writable(change).has_lost_its_name(&change.guard).await.map_err(|error| mount.failure(error))? {
             return Ok(());
         }
 
+        // On NFS, a file that has a temporary name may have its own name too.
         match mount.stored_at(change, &self.path(), true).await? {
-            Some(other) if other.inode != self.file.inode() => Err(VfsError::Stale.into()),
-            _ => Ok(()),
+            Some(named) if named.inode == self.file.inode() => Ok(()),
+            _ => Err(VfsError::Stale.into()),
         }
+    }
+
+    /// Like [`Self::check_named`], for a CLOSE. A handle that has stored nothing has nothing to lose.
+    pub async fn check_stored(&self, mount: &Mount, change: &Change<'_>) -> Result<(), FileError> {
+        let has_stored = self.has_changed() || self.is_unreported.load(Ordering::Acquire);
+        if has_stored { self.check_named(mount, change).await } else { Ok(()) }
     }
 
     pub fn has_changed(&self) -> bool {

@@ -38,6 +38,8 @@ pub(crate) struct Transfer {
     started: Instant,
     /// The stored file as it was opened, with the bytes that were sent of it.
     sent: Option<Mutex<SentBytes>>,
+    /// That file's attributes, until its first byte is sent.
+    unread: Mutex<Option<FileStat>>,
     /// Whether the handle only reads an empty file. That is a download, although no byte is sent.
     fetches_empty_file: bool,
     is_read_only: bool,
@@ -69,6 +71,7 @@ impl Transfer {
             via: RequestSource::current(),
             started: Instant::now(),
             sent: None,
+            unread: Mutex::default(),
             fetches_empty_file: false,
             is_read_only: false,
             has_changed: AtomicBool::new(false),
@@ -124,7 +127,7 @@ impl Transfer {
     pub fn of_file(self, stat: &FileStat) -> Self {
         let file = (stat.inode.inode, stat.inode.birth_ns);
         let sent = SentBytes { file, size: stat.size, modified: stat.mtime, ranges: ByteRanges::default() };
-        Transfer { sent: Some(sent.into()), ..self }
+        Transfer { sent: Some(sent.into()), unread: Some(stat.clone()).into(), ..self }
     }
 
     /// Like [`Self::of_file`], for a handle that cannot write.
@@ -157,6 +160,9 @@ impl Transfer {
         self.read.fetch_add(bytes as u64, Ordering::Relaxed);
         if self.via != RequestSource::Command {
             mount.session.note_downloaded(bytes as u64);
+            if let Some(opened) = self.unread.lock().take() {
+                mount.note_download(&self.path, &opened);
+            }
         }
     }
 
@@ -326,6 +332,7 @@ impl Transfer {
         {
             event.size = found.size;
             mount.note_uploaded(path);
+            mount.note_seen(&found);
 
             let is_new = !self.is_edit() && self.sent_bytes().is_none_or(|opened| opened.size == 0);
             let version = mount.version_of(&found, is_new);

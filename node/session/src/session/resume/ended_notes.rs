@@ -48,6 +48,23 @@ impl Resumes<'_> {
         Ok(())
     }
 
+    /// Removes the ended notes that a dead node has left for the file at `path`, whichever user they belong to. Call it
+    /// before that file leaves its name, because they would then count again.
+    pub(crate) async fn forget_left_notes(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        let state = self.mount.session.state();
+        for noted in state.noted_uploads(self.mount.account_id) {
+            if noted.target.name != path.name() || noted.draft().is_none() || state.living_writer(noted).is_some() {
+                continue;
+            }
+
+            let stored = self.mount.stored_at(work, path, false).await?;
+            if stored.is_some_and(|stored| noted.draft() == Some(credited_inode(stored.inode))) {
+                self.mount.note(&noted.file, NoteStep::Forget).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Removes an ended note in the background, so that the command can share the entry of the next file's note.
     pub(crate) fn forget_later(&self, file: String) {
         let mount = self.mount.clone();

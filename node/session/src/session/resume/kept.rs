@@ -1,13 +1,13 @@
 //! Decides what stats and listings give for a name at which the user has an unfinished upload (protocol rule 11.8).
 
-use flotilla_model::{NotedUpload, UploadTarget};
+use flotilla_model::{NotedUpload, UploadMode, UploadTarget};
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName};
 
 use super::Resumes;
 use super::notes::replaced_file;
 use super::shown::ShownSize;
 use crate::session::{Work, credited_inode};
-use crate::{FileError, Replacement, ShownStat, StatView, VPath};
+use crate::{FileError, Habit, Replacement, ShownStat, StatView, VPath};
 
 /// The Unix time of a part at a free name. With a recent time, `rclone --update` would skip its upload. The time is in
 /// 1970 in every zone.
@@ -82,12 +82,27 @@ impl Resumes<'_> {
             }
             // These clients download until the data ends, so a wrong size does not cut their copy short.
             (StatView::ResumeListing, kept) => (part_stat(kept.unwrap_or(0), stored), of_part(kept.unwrap_or(0))),
+            // paramiko ignores the answers to its WRITEs, and takes the expected size for its success.
+            (StatView::SftpStat, None) if self.shown_sizes().is_withheld(&noted.target) => {
+                (without_size(stored, Replacement::Ended), of_part(0))
+            }
             (StatView::SftpStat, None) => (stored.into(), of_stored),
+            // OPEN refuses this client's resumes, so its downloads can have the true size.
+            (StatView::SftpStat, Some(0)) if self.refuses_all_resumes() => (stored.into(), of_stored),
             (StatView::SftpStat, Some(0)) => (without_size(stored, Replacement::Ended), of_part(0)),
             (StatView::FtpSize, None) if is_running => (without_size(stored, Replacement::Running), None),
             (StatView::FtpSize, None | Some(0)) => (without_size(stored, Replacement::Ended), None),
             (StatView::SftpStat | StatView::FtpSize, Some(length)) => (part_stat(length, stored), of_part(length)),
         }
+    }
+
+    fn refuses_all_resumes(&self) -> bool {
+        self.mount.upload_mode() == UploadMode::Whole && self.mount.channel.client.has(Habit::ResumesWithCreate)
+    }
+
+    /// Makes the job's next STAT of `target` give no size, after a refused replacement.
+    pub(crate) fn withhold_size(&self, target: &UploadTarget) {
+        self.shown_sizes().set(target, Some(ShownSize::WITHHELD));
     }
 
     /// Returns what `view` shows at `path`, and remembers its size. The future `stat` gives the stored file.

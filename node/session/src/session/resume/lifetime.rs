@@ -12,13 +12,22 @@ use crate::files::FileError;
 const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 impl Resumes<'_> {
-    /// Returns whether this session may continue a part. The portal may in every mode, because it checks the content.
+    /// Returns whether this session may continue a part. Such a part may stem from an earlier default, so only a mode
+    /// that was chosen for the user, or `direct`, gives it up.
     pub(super) fn resumes_parts(&self) -> bool {
-        self.mount.session.is_http() || self.mount.upload_mode() == UploadMode::Resumable
+        let is_by_default =
+            self.mount.upload_mode() == UploadMode::Whole && self.mount.session.rules().upload_mode.is_empty();
+        is_by_default || self.is_resumable()
     }
 
     pub(crate) fn keeps_parts(&self) -> bool {
-        self.resumes_parts() && !self.mount.config().keep.is_zero()
+        self.is_resumable() && !self.mount.config().keep.is_zero()
+    }
+
+    /// The portal resumes in every mode, because it checks the content.
+    fn is_resumable(&self) -> bool {
+        let has_mode = self.mount.upload_mode() == UploadMode::Resumable && !self.mount.root.has_versions();
+        has_mode || self.mount.session.is_http()
     }
 
     pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, FileError> {

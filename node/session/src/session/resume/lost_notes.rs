@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use flotilla_drafts::{Draft, LastSize};
+use flotilla_drafts::{Draft, LastSize, Mode};
 use flotilla_model::{NotedUpload, State, UploadOrigin};
 use flotilla_vfs::FileStat;
 
@@ -31,7 +31,7 @@ impl Resumes<'_> {
         }
 
         // A cut upload in place is the stored file, and its resume is right.
-        if found.state.uploads_in_place || !self.may_have_lost_note(stored) {
+        if found.state.mode == Mode::Direct || !self.may_have_lost_note(stored) {
             return;
         }
 

@@ -1,6 +1,6 @@
 //! Collects what [`flotilla_drafts::decide`] needs to know of a name (protocol rule 11.5).
 
-use flotilla_drafts::{Draft, Flags, LastSize, NameState, Refusal, Start, decide};
+use flotilla_drafts::{Draft, Flags, LastSize, Mode, NameState, Refusal, ResumeStyle, Start, decide};
 use flotilla_model::{NotedUpload, Permission, SecretDigest, UploadMode, UploadTarget};
 use flotilla_vfs::{FileKind, FileStat, VfsError};
 
@@ -9,7 +9,7 @@ use super::ended_notes::EndedNotes;
 use super::notes::BARRIER_TIMEOUT;
 use super::shown::ShownSize;
 use crate::session::Work;
-use crate::{Continuation, FileError, OpenFlags, VPath};
+use crate::{Continuation, FileError, Habit, OpenFlags, VPath};
 
 /// What an OPEN finds at its name.
 #[derive(Default)]
@@ -34,6 +34,15 @@ impl From<Refusal> for FileError {
             Refusal::Missing => FileError::NotFound,
             Refusal::WrongSize => FileError::UploadTaken,
             Refusal::MustStartAgain => FileError::CannotResume,
+            Refusal::OutdatedSize => {
+                FileError::Invalid("another upload has changed the file: ask for its size again".into())
+            }
+            Refusal::Resume => FileError::NotResumable(
+                "a resume could join two versions: upload the whole file, or ask for the upload mode resumable",
+            ),
+            Refusal::Retry => FileError::NotResumable(
+                "lftp's retry could damage the file: run the job again, or ask for the upload mode resumable",
+            ),
         }
     }
 }
@@ -70,8 +79,25 @@ impl Resumes<'_> {
         }
 
         found.state.stored = found.stored.as_ref().map(|stored| stored.size);
-        found.state.uploads_in_place = self.mount.upload_mode() == UploadMode::Direct;
+        found.state.has_reconnected = flags.follows_reconnect;
+        found.state.resume_style = self.resume_style();
+        found.state.mode = match self.mount.upload_mode() {
+            UploadMode::Direct => Mode::Direct,
+            UploadMode::Whole => Mode::Whole,
+            UploadMode::Resumable => Mode::Resumable,
+        };
         Ok(found)
+    }
+
+    fn resume_style(&self) -> ResumeStyle {
+        let client = self.mount.channel.client;
+        if client.has(Habit::ResumesWithCreate) {
+            ResumeStyle::WithCreate
+        } else if client.has(Habit::ResumesByHandle) {
+            ResumeStyle::ByHandle
+        } else {
+            ResumeStyle::Plain
+        }
     }
 
     async fn find_draft(&self, work: &Work, path: &VPath, found: &mut Found) -> Result<(), FileError> {
@@ -152,7 +178,7 @@ impl Resumes<'_> {
         // The clients that resume from listings download until the data ends.
         let mut name = NameState::default();
         let has_drafts_size = self.shown_sizes().get(&target).is_some_and(|shown| shown.is_of_draft());
-        if has_drafts_size && !self.mount.session.connection.resumes_from_listings() {
+        if has_drafts_size && !self.mount.session.connection.has(Habit::ResumesFromListings) {
             name.last_size = LastSize::OfOtherContent;
         }
 

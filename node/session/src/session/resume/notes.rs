@@ -10,7 +10,7 @@ use super::Resumes;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, VPath};
 
-pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
     UploadTarget { folder: credited_inode(folder), name: path.name().to_vec() }

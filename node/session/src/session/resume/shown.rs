@@ -30,9 +30,13 @@ enum Content {
     Stored(InodeName),
     /// The value names the draft's note.
     Draft(String),
+    /// The client has got no size yet, and the next STAT must give none.
+    Withheld,
 }
 
 impl ShownSize {
+    pub const WITHHELD: ShownSize = ShownSize { content: Content::Withheld, length: 0 };
+
     pub fn of_stored(stored: &FileStat) -> Self {
         ShownSize { content: Content::Stored(stored.inode), length: stored.size }
     }
@@ -78,7 +82,15 @@ impl ShownSizes<'_> {
         self.all().retain(|entry| !self.is_own(entry) || !at(&entry.target));
     }
 
+    pub fn is_withheld(&self, target: &UploadTarget) -> bool {
+        self.entry(target) == Some(ShownSize::WITHHELD)
+    }
+
     pub fn get(&self, target: &UploadTarget) -> Option<ShownSize> {
+        self.entry(target).filter(|size| *size != ShownSize::WITHHELD)
+    }
+
+    fn entry(&self, target: &UploadTarget) -> Option<ShownSize> {
         let is_meant = |entry: &&Entry| self.is_own(entry) && entry.target == *target;
         self.all().iter().find(is_meant).map(|entry| entry.size.clone())
     }

@@ -4,13 +4,15 @@
 
 use std::time::Duration;
 
+use flotilla_drafts::Told;
 use flotilla_model::command::NoteStep;
-use flotilla_model::{State, UploadOrigin, UploadTarget};
+use flotilla_model::{NotedUpload, State, UploadOrigin, UploadTarget};
 use flotilla_vfs::VfsError;
 use tokio::time::timeout;
 
 use crate::session::Work;
 use crate::session::mount::Mount;
+use crate::session::resume::BARRIER_TIMEOUT;
 use crate::{FileError, VPath};
 
 /// The longest wait for a turn. Many clients give a request up after 30 s.
@@ -18,14 +20,6 @@ const MAX_WAIT: Duration = Duration::from_secs(20);
 
 /// The number of channels whose last STAT a session remembers.
 const MAX_LAST_STATS: usize = 64;
-
-/// What a STAT has told the client before its OPEN.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Told {
-    Nothing,
-    Missing,
-    Size(u64),
-}
 
 /// A place in a file's queue. Dropping it lets the next append begin.
 pub(crate) struct AppendTurn {
@@ -36,30 +30,49 @@ pub(crate) struct AppendTurn {
 }
 
 impl Mount {
-    /// Remembers the size that a STAT has given, or forgets the last one. An append that waits for its turn checks this
-    /// size afterwards. Otherwise a client could resume from an outdated size, and send a tail twice.
+    /// Remembers the answer to the channel's last STAT. The next OPEN of that path may be a resume.
     pub(crate) fn note_stat(&self, path: VPath, told: Told) {
         let mut all = self.upload.last_stats.lock();
         all.retain(|(channel, ..)| *channel != self.channel);
-
-        if told != Told::Nothing {
-            all.push_front((self.channel, path, told));
-            all.truncate(MAX_LAST_STATS);
-        }
+        all.push_front((self.channel, path, told));
+        all.truncate(MAX_LAST_STATS);
     }
 
-    /// Forgets the channel's last STAT of `path`, because the client itself has changed that file.
+    /// Forgets the job's last STAT of `path`, because an OPEN has used it or the client itself has changed that file.
     pub(crate) fn forget_stat(&self, path: &VPath) {
-        self.upload.last_stats.lock().retain(|(channel, asked, _)| *channel != self.channel || asked != path);
+        let mut all = self.upload.last_stats.lock();
+        all.retain(|(channel, asked, _)| !channel.shares_job_with(self.channel) || asked != path);
     }
 
-    /// Returns what the job's last STAT has told, if it was for `path`. That counts for one OPEN.
-    pub(crate) fn take_last_stat(&self, path: &VPath) -> Told {
-        let mut all = self.upload.last_stats.lock();
-        let of_channel = all.iter().position(|(channel, asked, _)| *channel == self.channel && asked == path);
-        let of_job = all.iter().position(|(channel, asked, _)| channel.shares_job_with(self.channel) && asked == path);
+    /// Returns what the job's last STAT has told, if it was for `path`.
+    pub(crate) fn last_stat(&self, path: &VPath) -> Told {
+        let all = self.upload.last_stats.lock();
+        let of_channel = all.iter().find(|(channel, asked, _)| *channel == self.channel && asked == path);
+        let of_job = all.iter().find(|(channel, asked, _)| channel.shares_job_with(self.channel) && asked == path);
 
-        of_channel.or(of_job).and_then(|at| all.remove(at)).map_or(Told::Nothing, |(.., told)| told)
+        of_channel.or(of_job).map_or(Told::Nothing, |(.., told)| *told)
+    }
+
+    /// Fails while another session appends to `path` by a version. Its CLOSE would fail without the file, and curl would
+    /// not notice.
+    pub(crate) async fn check_no_append(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        if self.edits_in_place() {
+            return Ok(());
+        }
+        let caught_up = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
+        caught_up.map_err(|why| FileError::Unavailable(why.to_string()))?;
+
+        let is_queued =
+            |noted: &NotedUpload| noted.origin == UploadOrigin::AppendQueue && noted.target.name == path.name();
+        if !self.session.state().noted_uploads(self.account_id).iter().any(is_queued) {
+            return Ok(());
+        }
+
+        let Some(target) = self.resumes().target_at(work, path).await? else { return Ok(()) };
+        let appender =
+            |state: &State| state.first_append(self.account_id, &target)?.writer.filter(|id| *id != self.session.id);
+        self.session.await_dead_sessions(|state| Vec::from_iter(appender(state))).await;
+        if appender(&self.session.state()).is_some() { Err(VfsError::BeingWritten.into()) } else { Ok(()) }
     }
 
     /// Waits until the account's earlier appends to `path` have ended. Returns `None` if there can be no queue.
@@ -80,10 +93,6 @@ impl Mount {
         timeout(MAX_WAIT, turn.await_first_place(&target)).await.map_err(|_| VfsError::BeingWritten)??;
         Ok(Some(turn))
     }
-}
-
-pub(crate) fn outdated_size() -> FileError {
-    FileError::Invalid("another upload has changed the file: ask for its size again".into())
 }
 
 impl AppendTurn {

@@ -3,6 +3,7 @@
 //! The data goes to a staging file, and quota is reserved for the largest size reached. The first CLOSE or `fsync`
 //! publishes the file under its final name (protocol rules 8.2 and 8.3).
 
+mod append;
 mod checkpoint_timer;
 mod checksum;
 mod end;
@@ -71,6 +72,8 @@ pub(crate) struct Upload {
     pub(super) is_overlay: AtomicBool,
     /// The file under an overlay, while the result may still need its bytes.
     under: Mutex<Option<Arc<StoredFile>>>,
+    /// Set if the upload adds to a file that was stored at its OPEN.
+    base: Mutex<Option<append::Base>>,
     /// The mode, owner and times that the client has set.
     attributes: Mutex<SetStat>,
     /// Set for an upload by HTTP, before it has a note.
@@ -133,6 +136,7 @@ impl Upload {
             naming: Mutex::default(),
             is_overlay: AtomicBool::new(false),
             under: Mutex::default(),
+            base: Mutex::default(),
             attributes: Mutex::default(),
             tag: OnceLock::new(),
             checksum: Default::default(),
@@ -203,6 +207,7 @@ impl Upload {
     }
 
     pub async fn write(&self, mount: &Mount, offset: u64, data: Bytes, append: bool) -> Result<(), FileError> {
+        self.state.check()?;
         let work = self.state.note(mount.begin().await)?;
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
@@ -230,13 +235,14 @@ impl Upload {
 
     pub async fn write_at(&self, mount: &Mount, work: &Work, offset: u64, data: Bytes) -> Result<(), FileError> {
         let end = end_of(offset, data.len() as u64)?;
-        mount.check_size(end)?;
+        mount.check_size(end.saturating_add(self.base_length()))?;
         // An empty write does not extend the file, so it must not be charged for its offset.
         if data.is_empty() {
             return self.state.check();
         }
-        if self.is_over_stored_file() {
-            Box::pin(self.extend_overlay(mount, work, offset..end)).await?;
+        // An overlay has no gaps, because they would stand for the old bytes.
+        if self.is_over_stored_file() && offset > self.size.load(Ordering::Acquire) {
+            Box::pin(self.become_edit(mount, work)).await?;
         }
         // A client that starts again may send other content, which no later resume may join to the old part.
         if offset == 0 && self.min_size.load(Ordering::Acquire) > 1 {
@@ -348,9 +354,15 @@ impl Upload {
         done
     }
 
-    async fn change(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), FileError> {
+    async fn change(&self, mount: &Mount, work: &Work, mut wanted: SetStat) -> Result<(), FileError> {
         if let Some(size) = wanted.size {
+            self.state.check()?;
             mount.check_size(size)?;
+            if self.is_pending_append() {
+                self.end_on_error(mount, Box::pin(self.prepare_append_resize(mount, work, size)).await).await?;
+                // An append that is still pending has exactly this size.
+                wanted.size.take_if(|_| self.is_pending_append());
+            }
             if self.is_over_stored_file() {
                 self.end_on_error(mount, Box::pin(self.prepare_resize(mount, work, size)).await).await?;
             }
@@ -375,6 +387,10 @@ impl Upload {
             return Ok(());
         }
         self.file().writable(&change).set_stat(others, &work.guard).await.map_err(|error| mount.failure(error))?;
+
+        if let Phase::Stored(stored) = &*phase {
+            stored.check_named(mount, &change).await?;
+        }
 
         let mut attributes = self.attributes.lock();
         attributes.mode = wanted.mode.or(attributes.mode);
@@ -427,6 +443,7 @@ impl Upload {
             self.follows_cut.store(false, Ordering::Release);
         }
         let mut found = self.file().fstat(&work.guard).await.map_err(|error| mount.failure(error))?;
+        found.size += self.base_length();
         if let Some(under) = self.stat_under(mount, work).await? {
             found.size = found.size.max(under.size);
         }
@@ -448,16 +465,13 @@ impl Upload {
         self.note_sync(mount, self.file().sync(&work.guard)).await
     }
 
-    /// Adds a handle to an upload that was found by its path, and truncates the upload if `truncation` is set.
+    /// Adds a handle to an upload that was found by its path.
     ///
     /// Returns `false` if the upload was published or discarded meanwhile, so that the path no longer leads to it.
-    pub async fn join(&self, mount: &Mount, writes: bool, truncation: Option<&Change<'_>>) -> Result<bool, FileError> {
+    pub async fn join(&self, mount: &Mount, writes: bool) -> Result<bool, FileError> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
-        }
-        if let Some(change) = truncation {
-            self.resize_staged(mount, change, 0).await?;
         }
         if self.lacks_old_bytes() {
             return Err(NO_EDITS);

@@ -2,7 +2,7 @@
 //! are still open then access the stored file directly.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
@@ -27,6 +27,10 @@ pub(crate) struct UploadHandle {
     /// The last new size that the client gave a stored file. It is reported at CLOSE, when it takes effect.
     truncated_to: Mutex<Option<u64>>,
     pub turn: AsyncMutex<Turn>,
+    /// The offset at which a WRITE goes on with an append, for a handle that appends without the flag.
+    pub append_offset: Mutex<Option<u64>>,
+    /// The end of the furthest WRITE, including the refused ones.
+    attempted_size: AtomicU64,
     _handle: OwnedSemaphorePermit,
 }
 
@@ -50,6 +54,8 @@ impl UploadHandle {
             transfer,
             truncated_to: Mutex::default(),
             turn: AsyncMutex::default(),
+            append_offset: Mutex::default(),
+            attempted_size: AtomicU64::new(0),
             _handle: handle,
         });
         mount.session.note_open(number, open.clone());
@@ -76,13 +82,28 @@ impl UploadHandle {
         self.upload.end_on_error(&self.mount, self.upload.state.note(taken)).await
     }
 
-    async fn await_turn_to_close(&self) -> Result<(), FileError> {
-        let mut turn = self.turn.lock().await;
-        if matches!(*turn, Turn::Outdated) {
-            // An append at offset 0 has got an overlay's note, which would refuse its repeat.
-            self.upload.forget_note(&self.mount).await?;
+    /// Returns whether a WRITE appends. One that leaves the order of an append turns the handle into an edit.
+    async fn appends(&self, offset: u64, len: usize) -> Result<bool, FileError> {
+        let Some(expected) = *self.append_offset.lock() else { return Ok(self.flags.append) };
+        if len == 0 {
+            return Ok(true);
         }
-        turn.take(&self.mount, &self.target_path()).await
+
+        let appends = offset == expected && self.upload.began_as_append();
+        *self.append_offset.lock() = appends.then_some(expected + len as u64);
+        if !appends && self.upload.is_pending_append() {
+            let stored = Box::pin(self.upload.store_append_in_place(&self.mount, &self.mount.begin().await?)).await;
+            self.upload.end_on_error(&self.mount, self.upload.state.note(stored)).await?;
+        }
+        Ok(appends)
+    }
+
+    /// Keeps a client that checks only the size from taking the old file for its refused replacement.
+    fn withhold_equal_size(&self) {
+        let attempted_size = self.attempted_size.load(Ordering::Acquire);
+        if !self.upload.is_stored() && self.upload.old_version().is_some_and(|old| old.size == attempted_size) {
+            self.mount.resumes().withhold_size(&self.upload.noted_target());
+        }
     }
 
     async fn finish(&self) -> Result<(), FileError> {
@@ -90,7 +111,7 @@ impl UploadHandle {
             return self.mount.session.check();
         }
 
-        self.await_turn_to_close().await?;
+        self.turn.lock().await.take(&self.mount, &self.target_path()).await?;
 
         // A CLOSE may also fence an ended lease, or keep the old file for a job.
         let mut work = self.mount.begin().await?;
@@ -145,7 +166,9 @@ impl UploadHandle {
         let file = self.upload.file();
         let written = self.is_upload(outcome.is_ok()).then_some((&file, &path));
         if self.upload.is_stored() && !self.upload.staged().is_published() {
-            self.transfer.note_edit();
+            if !self.upload.has_made_old_version() {
+                self.transfer.note_edit();
+            }
             self.transfer.note_partial_file();
         }
         let truncated_to = self.truncated_to.lock().filter(|_| outcome.is_ok());
@@ -241,6 +264,7 @@ impl OpenFile for UploadHandle {
         let len = data.len();
         self.transfer.note_change();
         self.upload.is_written_by_handle.store(true, Ordering::Release);
+        self.attempted_size.fetch_max(offset.saturating_add(len as u64), Ordering::AcqRel);
         self.await_turn(offset).await?;
         if self.upload.state.check().is_ok() {
             let charged =
@@ -251,7 +275,8 @@ impl OpenFile for UploadHandle {
             }
             charged?;
         }
-        let written = self.upload.write(&self.mount, offset, data, self.flags.append).await;
+        let appends = self.appends(offset, len).await?;
+        let written = self.upload.write(&self.mount, offset, data, appends).await;
         if written.is_err() {
             // Some clients send no CLOSE after a refused WRITE, and would hold up all other appends.
             self.turn.lock().await.end().await;
@@ -263,7 +288,8 @@ impl OpenFile for UploadHandle {
 
     fn needs_ordered_writes(&self) -> bool {
         let is_undecided = self.turn.try_lock().is_ok_and(|turn| matches!(*turn, Turn::Undecided { .. }));
-        is_undecided || self.upload.is_over_stored_file()
+        // In a stored file, a write that overtook a refused one would leave zeros.
+        is_undecided || self.upload.is_over_stored_file() || self.upload.began_as_append() || self.upload.is_stored()
     }
 
     async fn stat(&self) -> Result<FileStat, FileError> {
@@ -277,7 +303,10 @@ impl OpenFile for UploadHandle {
         let work = self.mount.begin().await?;
         self.mount.authorize_attributes(&self.transfer, &wanted)?;
         let resizes_stored_file = wanted.size.is_some()
-            && (self.transfer.is_edit() || self.upload.is_overlay.load(Ordering::Acquire))
+            && (self.transfer.is_edit()
+                || self.upload.is_overlay.load(Ordering::Acquire)
+                || self.upload.began_as_append())
+            && !self.upload.has_made_old_version()
             && self.upload.stat(&self.mount, &work).await.ok().map(|found| found.size) != wanted.size;
         self.upload.set_stat(&self.mount, &work, wanted).await?;
         if wanted.size.is_some() {
@@ -285,6 +314,7 @@ impl OpenFile for UploadHandle {
         }
         if resizes_stored_file {
             self.transfer.note_change();
+            *self.append_offset.lock() = None;
             *self.truncated_to.lock() = wanted.size;
         }
         // A version that is emptied replaces its base as a whole.
@@ -322,6 +352,9 @@ impl OpenFile for UploadHandle {
             // The client has what it asked for, but the history must show no arrival.
             let _ = self.end(Err(FileError::UploadFailed(UNLINKED.into()))).await;
             return Ok(());
+        }
+        if outcome.is_err() && self.flags.write {
+            self.withhold_equal_size();
         }
         self.end(outcome).await
     }

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use flotilla_model::command::FileStep;
 use flotilla_model::{Loss, PendingFile, Permission};
@@ -17,9 +16,8 @@ use super::stage::stage_copy;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::mount::{Change, Mount, RenameGuard, side_path};
+use crate::session::resume::BARRIER_TIMEOUT;
 use crate::{FileError, VPath};
-
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Mount {
     /// Keeps the file at `path` if a job needs it. Fails if it cannot be kept, for example without room in the quota.

@@ -33,12 +33,16 @@ impl Mount {
         all.iter().any(|(channel, known)| *channel == self.channel && Arc::ptr_eq(known, upload))
     }
 
+    /// Returns the uploads that the request sees, newest first. An append to a stored file is its channel's alone,
+    /// because another channel's request would store half of its record.
     fn jobs_uploads(&self) -> Vec<Arc<Upload>> {
-        let all = self.upload.unpublished.lock();
-        all.iter()
-            .filter(|(channel, _)| channel.shares_job_with(self.channel))
-            .map(|(_, upload)| Arc::clone(upload))
-            .collect()
+        let mut seen = Vec::new();
+        for (channel, upload) in self.upload.unpublished.lock().iter().rev() {
+            if *channel == self.channel || (channel.shares_job_with(self.channel) && !upload.is_pending_append()) {
+                seen.push(Arc::clone(upload));
+            }
+        }
+        seen
     }
 
     /// Returns whether an unpublished upload is meant for exactly this path. Unlike [`Self::find_upload`], it sees
@@ -50,22 +54,48 @@ impl Mount {
     /// Returns the job's unpublished upload at `path`, following symlinks. HTTP requests see none, because they
     /// only share their session.
     pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
+        self.settle_drafts(work, self.drafts_at(work, path, true).await?).await
+    }
+
+    /// Like [`Self::find_upload`], but does not follow a final symlink.
+    pub(crate) async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
+        self.settle_drafts(work, self.drafts_at(work, path, false).await?).await
+    }
+
+    /// Returns the newest draft that is a file of its own. An overlay or an append before it becomes an edit, so that
+    /// the request meets one file.
+    async fn settle_drafts(&self, work: &Work, drafts: Vec<Arc<Upload>>) -> Result<Option<Arc<Upload>>, FileError> {
+        for upload in drafts {
+            if !upload.is_over_stored_file() && !upload.is_pending_append() {
+                return Ok(Some(upload));
+            }
+            upload.end_on_error(self, Box::pin(upload.become_edit(self, work)).await).await?;
+        }
+        Ok(None)
+    }
+
+    /// Returns the job's drafts at `path`, newest first, and changes none.
+    pub(crate) async fn drafts_at(
+        &self,
+        work: &Work,
+        path: &VPath,
+        follow: bool,
+    ) -> Result<Vec<Arc<Upload>>, FileError> {
         if path.is_root() || !self.sees_uploads() {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        if let Some(upload) = self.find_upload_at(work, path).await? {
-            return Ok(Some(upload));
+        let drafts = self.drafts_named(work, path).await?;
+        if !drafts.is_empty() || !follow || self.root.has_objects() {
+            return Ok(drafts);
         }
-        if self.root.has_objects() {
-            return Ok(None);
-        }
+
         match self.root.stat(path.as_bytes(), false, &work.guard).await {
             Ok(found) if found.kind == FileKind::Symlink => {}
-            _ => return Ok(None),
+            _ => return Ok(drafts),
         }
         match self.root.real_path(path.as_bytes(), &work.guard).await {
-            Ok(real) => self.find_upload_at(work, &VPath::from_storage(real)).await,
-            Err(_) => Ok(None),
+            Ok(real) if !real.is_empty() => self.drafts_named(work, &VPath::from_storage(real)).await,
+            _ => Ok(drafts),
         }
     }
 
@@ -86,28 +116,19 @@ impl Mount {
         }
     }
 
-    /// Like [`Self::find_upload`], but does not follow a final symlink. An overlay at `path` becomes an edit, so that
-    /// the request meets one file.
-    pub(crate) async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
-        if path.is_root() || !self.sees_uploads() {
-            return Ok(None);
-        }
+    async fn drafts_named(&self, work: &Work, path: &VPath) -> Result<Vec<Arc<Upload>>, FileError> {
         let parent = match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
             Ok(parent) => parent,
             Err(flotilla_vfs::VfsError::Stopped(stopped)) => return Err(self.failure(stopped.into())),
-            Err(_) => return Ok(None),
+            Err(_) => return Ok(Vec::new()),
         };
-        let found = |upload: &Arc<Upload>| {
+
+        let mut drafts = self.jobs_uploads();
+        drafts.retain(|upload| {
             let (folder, name) = upload.target();
             folder == parent && VPath::from_storage(name).name() == path.name()
-        };
-        for upload in self.jobs_uploads().into_iter().filter(found) {
-            if !upload.is_over_stored_file() {
-                return Ok(Some(upload));
-            }
-            upload.end_on_error(self, Box::pin(upload.become_edit(self, work)).await).await?;
-        }
-        Ok(None)
+        });
+        Ok(drafts)
     }
 
     /// Authorizes access through `path` to one of the session's unfinished uploads. The user must have the `needed`

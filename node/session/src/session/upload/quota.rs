@@ -29,6 +29,8 @@ pub(crate) struct UploadQuota {
     /// while quota is being acquired.
     loan: Mutex<Option<(CreditedInode, u64)>>,
     has_borrowed: AtomicBool,
+    /// Whether the draft counts as a file. One that may only go into a stored file does not, until it gets a name.
+    pub is_file: AtomicBool,
 }
 
 /// The location at which an upload will be published.
@@ -71,6 +73,7 @@ impl UploadQuota {
             resumed: resumed.map(AtomicU64::new),
             loan: Mutex::default(),
             has_borrowed: AtomicBool::new(false),
+            is_file: AtomicBool::new(true),
         }
     }
 
@@ -86,7 +89,8 @@ impl UploadQuota {
 
     /// Returns the bytes and files to charge for an upload of this size.
     fn cost(&self, size: u64) -> (u64, u64) {
-        self.resumed().map_or((size, 1), |stored| (size.saturating_sub(stored), 0))
+        let files = self.is_file.load(Ordering::Acquire).into();
+        self.resumed().map_or((size, files), |stored| (size.saturating_sub(stored), 0))
     }
 
     pub async fn raise_to(

@@ -16,6 +16,8 @@ pub(crate) const NEW_FILE_MODE: u32 = 0o666;
 
 pub(crate) enum Begin<'a> {
     Empty,
+    /// The upload begins empty, and is meant to go into the stored file. So a full quota of files does not refuse it.
+    IntoStored,
     /// The upload begins empty, and this request has looked at its name.
     After(Box<Lookup>),
     As(UploadStart<'a>),
@@ -34,6 +36,7 @@ pub(crate) async fn stage(
     let announced = attributes.size.unwrap_or(0);
     mount.check_size(announced)?;
     let room = UploadQuota::new(change.account.charge(), None);
+    room.is_file.store(!matches!(begin, Begin::IntoStored), Ordering::Release);
     let staged = async {
         room.raise_to(mount, change, announced, PublishTarget::Path(path)).await?;
         let mode = attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777;
@@ -43,7 +46,7 @@ pub(crate) async fn stage(
             Begin::After(lookup) => {
                 root.stage_after(*lookup, path.as_bytes(), mode, mount.session.epoch(), guard).await
             }
-            Begin::Empty => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
+            Begin::Empty | Begin::IntoStored => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
         };
         let staged = ReadOnly::new(staged.map_err(|error| mount.failure(error))?);
         if room.fits(mount, change, PublishTarget::Staged(&staged)).await {

@@ -2,9 +2,11 @@
 //!
 //! JSch asks for the size, and writes there. `scp` sends the same OPEN and must not wait, so the OPEN cannot decide.
 
-use super::append_queue::{AppendTurn, Told, outdated_size};
+use flotilla_drafts::{NameState, Refusal, Told};
+
+use super::append_queue::AppendTurn;
 use crate::session::mount::Mount;
-use crate::{FileError, VPath};
+use crate::{FileError, OpenFlags, VPath};
 
 #[derive(Default)]
 pub(crate) enum Turn {
@@ -25,6 +27,15 @@ pub(crate) enum Turn {
 }
 
 impl Turn {
+    /// `held` is the turn that an OPEN with APPEND has waited for. `continues` is set for the resume of a draft.
+    pub fn at_open(held: Option<AppendTurn>, flags: OpenFlags, name: NameState, continues: bool) -> Turn {
+        match held {
+            Some(turn) => Turn::Held(turn),
+            None if flags.append || continues => Turn::NotNeeded,
+            None => Turn::Undecided { size: name.stored.unwrap_or(0), told: name.told, reads_close: flags.create },
+        }
+    }
+
     pub async fn before_write(&mut self, mount: &Mount, path: &VPath, offset: u64) -> Result<(), FileError> {
         let Turn::Undecided { size, told, reads_close } = *self else { return Ok(()) };
 
@@ -45,7 +56,7 @@ impl Turn {
     /// Waits for the appends ahead. The upload itself fails afterwards if one of them has changed the file.
     pub async fn take(&mut self, mount: &Mount, path: &VPath) -> Result<(), FileError> {
         match self {
-            Turn::Outdated => return Err(outdated_size()),
+            Turn::Outdated => return Err(Refusal::OutdatedSize.into()),
             Turn::AtClose => {
                 let turn = Box::pin(mount.await_append_turn(&mount.begin().await?, path)).await?;
                 *self = turn.map_or(Turn::NotNeeded, Turn::Held);

@@ -60,17 +60,18 @@ pub(crate) async fn open(
         return Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)));
     }
     let file = mount.root.open(path.as_bytes(), &change.guard).await.map_err(|error| mount.failure(error))?;
-    let file = mount.note_inode(change, file).await?;
+    let file = mount.note_inode_and_stat(change, file).await?;
     Ok(Opened::InPlace(InPlaceFile::open(mount.clone(), file, transfer, true, None, handle)))
 }
 
+/// Changes a file's attributes, and returns its new version if that needs one.
 pub(crate) async fn set_stat(
     mount: &Mount,
     work: &Work,
     rights: &Arc<RightsGuard>,
     path: &VPath,
     wanted: SetStat,
-) -> Result<(), FileError> {
+) -> Result<Option<FileStat>, FileError> {
     let change = &mount.begin_change(work).await?;
     let keeps_any = change.root().objects().is_some_and(|objects| objects.stores_attributes(&wanted));
     if wanted.size.is_some() {
@@ -81,15 +82,20 @@ pub(crate) async fn set_stat(
     // The link to a root lies outside of it, and is not the user's to change.
     if keeps_any && base.kind == FileKind::Directory && wanted.size.is_none() && !path.is_root() {
         let done = change.root().set_stat(path.as_bytes(), wanted, &rights.guard()).await;
-        return done.map_err(|error| mount.failure(error));
+        return done.map(|()| None).map_err(|error| mount.failure(error));
     }
     // Attributes that a store does not support are ignored, because clients treat an error here as a failed upload.
     if wanted.size.is_none_or(|size| size == base.size) && (base.kind != FileKind::File || !keeps_any) {
-        return Ok(());
+        return Ok(None);
     }
     let version = target.version(&base).await?;
     target.publish(&version, wanted).await?;
-    if wanted.size.is_some() { Ok(()) } else { mount.report_rewrite(base.inode, version.staged().inode()).await }
+
+    let inode = version.staged().inode();
+    if wanted.size.is_none() {
+        mount.report_rewrite(base.inode, inode).await?;
+    }
+    Ok(Some(FileStat { inode, size: wanted.size.unwrap_or(base.size), ..base }))
 }
 
 impl Mount {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 /// gapless prefix may then be reported as too short, but never as too long.
 const MAX_AHEAD: usize = 4096;
 /// A piece ends with the first append that brings it to this size.
-const PIECE_BYTES: u64 = 1 << 20;
+pub(super) const PIECE_BYTES: u64 = 1 << 20;
 /// The maximum number of remembered pieces. Beyond these 64 GiB, a piece may end within an append.
 const MAX_PIECES: usize = 1 << 16;
 

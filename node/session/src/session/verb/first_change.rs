@@ -10,7 +10,7 @@ use flotilla_vfs::{FileStat, SetStat};
 use parking_lot::Mutex;
 use tokio::sync::Mutex as AsyncMutex;
 
-use super::open_overlay;
+use super::open_draft;
 use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::session::mount::Mount;
 use crate::session::upload::{NO_EDITS, Opened};
@@ -31,16 +31,21 @@ struct FirstChange {
 }
 
 /// Returns the handle for the client. `name` is what its OPEN has found.
-pub(super) fn watch(mount: &Mount, opened: Opened, flags: OpenFlags, name: NameState) -> Arc<dyn OpenFile> {
-    if flags.continues.is_some() || !depends_on_start(flags.into(), name) {
-        return opened.file();
+pub(super) async fn watch(
+    mount: &Mount,
+    opened: Opened,
+    flags: OpenFlags,
+    name: NameState,
+) -> Result<Arc<dyn OpenFile>, FileError> {
+    let action = decide(flags.into(), name, flags.start());
+    let is_decided = flags.continues.is_some() || !depends_on_start(flags.into(), name);
+    if is_decided && !matches!(action, Ok(Action::Append { .. })) {
+        return Ok(opened.file());
     }
-    Arc::new(FirstChange {
-        mount: mount.clone(),
-        flags,
-        opened: opened.into(),
-        decision: Decision::Pending(name).into(),
-    })
+
+    let watched =
+        FirstChange { mount: mount.clone(), flags, opened: opened.into(), decision: Decision::Pending(name).into() };
+    if is_decided { watched.file_from(flags.start()).await } else { Ok(Arc::new(watched)) }
 }
 
 impl FirstChange {
@@ -54,7 +59,7 @@ impl FirstChange {
         match &*decision {
             Decision::Pending(name) if start != Start::Unknown => {
                 let action = decide(self.flags.into(), *name, start);
-                let done = self.carry_out(action, self.continues(*name)).await;
+                let done = self.carry_out(action, start, self.continues(*name)).await;
                 *decision = match (action, &done) {
                     (Err(refusal), _) => Decision::Refused(refusal),
                     (_, Err(failure)) => Decision::Failed(failure.to_string()),
@@ -105,18 +110,25 @@ impl FirstChange {
     }
 
     /// A failure ends the handle like a cut, so that a part stays for a client that resumes rightly.
-    async fn carry_out(&self, action: Result<Action, Refusal>, has_part: bool) -> Result<(), FileError> {
+    async fn carry_out(&self, action: Result<Action, Refusal>, start: Start, has_part: bool) -> Result<(), FileError> {
         let done = match action {
             Ok(Action::Overlay { must_cover }) => {
                 let opened = self.opened.lock().clone();
-                let begun = Box::pin(open_overlay::begin(&self.mount, opened, self.flags, must_cover)).await;
+                let begun = Box::pin(open_draft::overlay(&self.mount, opened, self.flags, must_cover)).await;
                 begun.map(|overlay| *self.opened.lock() = overlay)
             }
             Ok(Action::NewDraft) if has_part => {
                 let opened = self.opened.lock().clone();
                 Box::pin(opened.start_anew(&self.mount)).await
             }
-            Ok(Action::Edit) if self.opened.lock().lacks_old_bytes() => Err(NO_EDITS),
+            Ok(Action::Edit | Action::Append { .. }) if self.opened.lock().lacks_old_bytes() => Err(NO_EDITS),
+            Ok(Action::Append { needs_same_file }) => {
+                let opened = self.opened.lock().clone();
+                let offset = if let Start::At(offset) | Start::Length(offset) = start { offset } else { 0 };
+                let begun =
+                    Box::pin(open_draft::append(&self.mount, opened, self.flags, offset, needs_same_file)).await;
+                begun.map(|append| *self.opened.lock() = append)
+            }
             Ok(_) => Ok(()),
             Err(refusal) => Err(refusal.into()),
         };

@@ -15,6 +15,8 @@ pub(super) struct ObjectRename<'a> {
     pub change: &'a Change<'a>,
     pub objects: &'a dyn ObjectOps,
     pub replaces: bool,
+    /// The only version that may be moved, if the session has downloaded the source.
+    pub seen: Option<&'a FileStat>,
 }
 
 impl ObjectRename<'_> {
@@ -40,7 +42,7 @@ impl ObjectRename<'_> {
             let mut listing = root.open_dir(from.as_bytes(), guard).await.map_err(|error| self.failure(error))?;
             while let Some(entry) = listing.next(1, guard).await.map_err(|error| self.failure(error))?.pop() {
                 let (from, to) = (from.join(&entry.name), to.join(&entry.name));
-                match (ObjectRename { replaces: false, ..*self }).step(&from, &to, guard).await {
+                match (ObjectRename { replaces: false, seen: None, ..*self }).step(&from, &to, guard).await {
                     Ok(true) => folders.push((from, Some(to))),
                     Ok(false) | Err(FileError::NotFound) => {}
                     Err(failure) => return Err(failure),
@@ -58,6 +60,9 @@ impl ObjectRename<'_> {
     async fn step(&self, from: &VPath, to: &VPath, guard: &GuardRef) -> Result<bool, FileError> {
         let source = self.objects.authorize_move(from.as_bytes(), to.as_bytes(), self.replaces, guard).await;
         let source = source.map_err(|error| self.failure(error))?;
+        if self.seen.is_some_and(|seen| seen.inode != source.inode) {
+            return Err(FileError::ChangedSinceDownload);
+        }
         if source.kind == FileKind::Directory {
             return self.folder(from, to).await.map(|is_done| !is_done);
         }
@@ -106,6 +111,8 @@ impl ObjectRename<'_> {
             copy.discard().await.inspect_err(|_| room.write_off(mount))?;
         } else if moved.is_err() {
             change.account.mark();
+        } else {
+            mount.note_seen(&FileStat { inode: copy.inode(), ..of.clone() });
         }
         moved
     }

@@ -21,7 +21,7 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
     let handle = mount.session.take_handle()?;
     while let Some(upload) = mount.find_upload(work, &path).await? {
         mount.authorize_resolved(work, &path.parent(), &[Permission::Download]).await?;
-        if upload.join(mount, false, None).await? {
+        if upload.join(mount, false).await? {
             let flags = OpenFlags { read: true, ..OpenFlags::default() };
             return Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, None), flags, handle));
         }
@@ -36,8 +36,12 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
     };
     let target = mount.target_unless_same(&path, file.real_path());
     let (file, stat) = mount.note_inode_and_stat(work, file).await?;
+    // A client need not send a READ for an empty file.
+    if stat.size == 0 && crate::RequestSource::current() != crate::RequestSource::Command {
+        mount.note_download(&path, &stat);
+    }
     let transfer = Transfer::new(path, rights.reached()).fetching(&stat).leading_to(target);
-    Ok(InPlaceFile::open(mount.clone(), file, transfer, true, None, handle))
+    Ok(InPlaceFile::open(mount.clone(), (file, stat), transfer, true, None, handle))
 }
 
 /// Opens a file for reading, and creates it if it is missing, as OpenSSH's server does. flock(1) opens its lock files

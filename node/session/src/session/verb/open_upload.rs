@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_drafts::{Draft, Start};
+use flotilla_drafts::{Draft, Mode, Start};
 use flotilla_model::{Permission, UploadTag};
 use flotilla_vfs::{Lookup, SetStat};
 
@@ -11,6 +11,7 @@ use super::resume;
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::rules::rights::RightsGuard;
+use crate::session::Work;
 use crate::session::file::Transfer;
 use crate::session::mount::{Change, Mount};
 use crate::session::resume::Found;
@@ -37,7 +38,7 @@ pub(super) async fn begin(
     TargetState { found, continues, lookup }: TargetState<'_>,
 ) -> Result<Arc<UploadHandle>, FileError> {
     let handle = mount.session.take_handle()?;
-    let is_staged = !found.state.uploads_in_place || flags.whole.is_some() || continues;
+    let is_staged = found.state.mode != Mode::Direct || flags.whole.is_some() || continues;
     let replaces = found.stored.is_some();
     let part = found.part.as_ref().filter(|_| continues);
 
@@ -70,7 +71,7 @@ pub(super) async fn begin(
     if continues {
         upload.min_size.store(part.map_or(0, |part| part.length) + 1, Ordering::Release);
     }
-    upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
+    upload.may_resume_blindly.store(!flags.truncate, Ordering::Release);
     upload.follows_cut.store(follows_cut, Ordering::Release);
 
     if let Some(whole) = flags.whole {
@@ -109,9 +110,41 @@ async fn publish_for_writing(mount: &Mount, change: &Change<'_>, upload: &Upload
     upload.close(mount, change).await
 }
 
-/// Opens another handle on an upload that this session has begun. TRUNC empties the upload. Returns `None` if the
-/// upload was published or discarded meanwhile.
-pub(super) async fn join(
+/// Opens another handle on the job's draft at `path`. Returns `None` if the OPEN does not go on with such a draft.
+pub(super) async fn join_draft(
+    mount: &Mount,
+    work: &Work,
+    path: &VPath,
+    flags: &mut OpenFlags,
+) -> Result<Option<Arc<dyn OpenFile>>, FileError> {
+    while let Some(upload) = mount.find_upload(work, path).await? {
+        if flags.create && flags.exclusive {
+            return Err(FileError::Exists);
+        }
+        // A second save begins its own draft. For its client the file exists, so it may have left out CREAT.
+        if flags.truncate {
+            flags.create = true;
+            break;
+        }
+        // The first CLOSE of a version would end the other channel's append.
+        if flags.append && !mount.edits_in_place() && !mount.has_begun(&upload) {
+            break;
+        }
+        // An edit whose file has left its name is never stored, and would take the new handle's bytes with it.
+        if upload.check_edited_file(mount, work).await.is_err() {
+            break;
+        }
+
+        if let Some(joined) = join(mount, &mount.begin_change(work).await?, path, *flags, upload).await? {
+            mount.forget_stat(path);
+            return Ok(Some(joined));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns `None` if the upload was published or discarded meanwhile.
+async fn join(
     mount: &Mount,
     change: &Change<'_>,
     path: &VPath,
@@ -124,7 +157,7 @@ pub(super) async fn join(
     }
     let folder = mount.authorize_own(change, path, &upload, &needed).await?;
     let handle = mount.session.take_handle()?;
-    if !upload.join(mount, flags.write, flags.truncate.then_some(change)).await? {
+    if !upload.join(mount, flags.write).await? {
         return Ok(None);
     }
     let transfer = Transfer::new(path.clone(), folder);

@@ -9,7 +9,7 @@ use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, FileStat, Lookup, OpenHow, VfsError};
 
 use super::open_upload::TargetState;
-use super::{first_change, open_overlay, open_upload};
+use super::{first_change, open_draft, open_upload};
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
@@ -17,104 +17,100 @@ use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::file::{InPlaceFile, Transfer};
 use crate::session::mount::{Change, Mount, settle};
+use crate::session::resume::Found;
 use crate::session::upload::stage::NEW_FILE_MODE;
-use crate::session::upload::{AppendTurn, Opened, Told, Turn, outdated_size, version};
+use crate::session::upload::{AppendTurn, Opened, Turn, version};
 
 pub(super) async fn run(
     mount: &Mount,
     work: &Work,
     path: VPath,
-    flags: OpenFlags,
+    mut flags: OpenFlags,
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
-    let told = mount.take_last_stat(&path);
-    let may_append = !flags.truncate && !flags.exclusive && flags.whole.is_none() && !mount.edits_in_place();
-    while let Some(upload) = mount.find_upload(work, &path).await? {
-        // The first CLOSE of a version would end the other channel's append.
-        if may_append && flags.append && !mount.has_begun(&upload) {
-            break;
-        }
-        if flags.create && flags.exclusive {
-            return Err(FileError::Exists);
-        }
-        if let Some(joined) = open_upload::join(mount, &mount.begin_change(work).await?, &path, flags, upload).await? {
-            return Ok(joined);
-        }
+    if let Some(joined) = open_upload::join_draft(mount, work, &path, &mut flags).await? {
+        return Ok(joined);
     }
 
-    let turn = if may_append && flags.append { Box::pin(append_turn(mount, work, &path)).await? } else { None };
+    let turn = Box::pin(append_turn(mount, work, &path, flags)).await?;
     let change = mount.begin_change(work).await?;
-
-    // The storage itself refuses an exclusive creation at a taken name.
-    let is_exclusive = flags.create && flags.exclusive;
-    let Existing { kind, stored, lookup } =
-        if is_exclusive { Existing::default() } else { existing(mount, work, &path, flags).await? };
-    if kind.is_some() && flags.whole.is_some_and(|whole| whole.is_exclusive) {
-        return Err(FileError::Exists);
-    }
+    let Existing { kind, stored, lookup } = existing(mount, work, &path, flags).await?;
 
     let mut found = mount.resumes().find_for_writing(work, &path, flags, stored).await?;
     mount.resumes().add_lost_notes(&path, &mut found);
+    found.state.told = mount.last_stat(&path);
+    found.state.has_waited = turn.as_ref().is_some_and(|turn| turn.has_waited);
     let action = decide(flags.into(), found.state, flags.start())?;
 
-    // The client may resume from a size that an earlier append has outdated. Its tail would come twice.
-    let has_waited = turn.as_ref().is_some_and(|turn| turn.has_waited);
-    let is_outdated = matches!(told, Told::Size(size) if Some(size) != found.state.stored);
-    if has_waited && is_outdated && action != Action::Continue {
-        return Err(outdated_size());
-    }
-
-    // An earlier attempt must not cost a user who may only upload its next one.
-    let hides_part = action == Action::Continue && found.stored.is_none();
-    let may_read = !hides_part || allows(&mount.user()?, &path.parent(), Permission::Download);
-    let flags = OpenFlags { read: flags.read && may_read, ..flags };
-
-    let kind = kind.or(found.stored.as_ref().map(|_| ExistingKind::File));
-    let rights = authorize(mount, work, &path, flags.read && (kind.is_some() || action == Action::Continue), kind)?;
+    let continues = action == Action::Continue;
+    let rights = authorize(mount, work, &path, &mut flags, kind, found.stored.is_some(), continues)?;
+    mount.forget_stat(&path);
     mount.resumes().forget_size(&found);
     if let Some(stored) = &found.stored {
         mount.report_placeholder(&path, stored).await?;
     }
 
     let opened = match action {
-        Action::Create => return exclusive(mount, &change, &rights, path, flags, attributes).await,
+        Action::Create => exclusive(mount, &change, &rights, path, flags, attributes).await?,
         Action::NewDraft | Action::Continue => {
-            let target = TargetState { found: &found, continues: action == Action::Continue, lookup };
+            let target = TargetState { found: &found, continues, lookup };
             Opened::Upload(open_upload::begin(mount, &change, &rights, path, flags, attributes, target).await?)
         }
         _ if mount.edits_in_place() => Opened::InPlace(in_place(mount, &change, &rights, path, flags).await?),
-        _ => match version::open(mount, &change, &rights, path.clone(), flags, None).await {
-            // A whole file must be accepted even where the old file can have no version, as on Swift.
-            Err(
-                FileError::Unsupported(_)
-                | FileError::Storage(VfsError::Unsupported(_))
-                | FileError::FileTooLarge { .. },
-            ) if may_become_overlay(flags, found.state) => {
-                open_overlay::without_old_bytes(mount, &change, &rights, path, flags, &found).await?
-            }
-            opened => opened?,
-        },
+        _ => open_version(mount, &change, &rights, path, flags, &found).await?,
     };
-    if let Opened::Upload(handle) = &opened {
-        *handle.turn.lock().await = match turn {
-            Some(turn) => Turn::Held(turn),
-            None if may_append && !flags.append && action != Action::Continue => {
-                Turn::Undecided { size: found.state.stored.unwrap_or(0), told, reads_close: flags.create }
-            }
-            None => Turn::NotNeeded,
-        };
+    if action == Action::Create && !mount.edits_in_place() {
+        return Ok(opened.file());
     }
-    Ok(first_change::watch(mount, opened, flags, found.state))
+    if let Opened::Upload(handle) = &opened
+        && may_queue(mount, flags)
+    {
+        *handle.turn.lock().await = Turn::at_open(turn, flags, found.state, continues);
+    }
+    first_change::watch(mount, opened, flags, found.state).await
 }
 
-/// Waits for the other appends to the file.
-async fn append_turn(mount: &Mount, work: &Work, path: &VPath) -> Result<Option<AppendTurn>, FileError> {
+/// Returns whether the handle may add to a file by a version, so that it must wait for other appends.
+fn may_queue(mount: &Mount, flags: OpenFlags) -> bool {
+    !flags.truncate && !flags.exclusive && flags.whole.is_none() && !mount.edits_in_place()
+}
+
+/// Waits for the other appends to the file, if the OPEN alone shows that it must.
+async fn append_turn(
+    mount: &Mount,
+    work: &Work,
+    path: &VPath,
+    flags: OpenFlags,
+) -> Result<Option<AppendTurn>, FileError> {
+    if !flags.append || !may_queue(mount, flags) {
+        return Ok(None);
+    }
+
     // A user who may not write here must not delay those who may.
     RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     mount.await_append_turn(work, path).await
+}
+
+async fn open_version(
+    mount: &Mount,
+    change: &Change<'_>,
+    rights: &Arc<RightsGuard>,
+    path: VPath,
+    flags: OpenFlags,
+    found: &Found,
+) -> Result<Opened, FileError> {
+    match version::open(mount, change, rights, path.clone(), flags, None).await {
+        // A whole file must be accepted even where the old file can have no version, as on Swift.
+        Err(
+            FileError::Unsupported(_) | FileError::Storage(VfsError::Unsupported(_)) | FileError::FileTooLarge { .. },
+        ) if may_become_overlay(flags, found.state) => {
+            open_draft::without_old_bytes(mount, change, rights, path, flags, found).await
+        }
+        opened => opened,
+    }
 }
 
 fn may_become_overlay(flags: OpenFlags, name: NameState) -> bool {
@@ -141,6 +137,11 @@ struct Existing {
 /// Returns what is at `path`. A user without `upload` or `overwrite` in the folder gets the same refusal whether or not
 /// it exists.
 async fn existing(mount: &Mount, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Existing, FileError> {
+    // The storage itself refuses an exclusive creation at a taken name.
+    if flags.create && flags.exclusive {
+        return Ok(Existing::default());
+    }
+
     let rights = RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
     // A whole upload can safely miss an existing file, since publishing authorizes the replacement.
@@ -163,6 +164,9 @@ async fn existing(mount: &Mount, work: &Work, path: &VPath, flags: OpenFlags) ->
             Err(error) => return Err(mount.failure(error)),
         },
     };
+    if flags.whole.is_some_and(|whole| whole.is_exclusive) {
+        return Err(FileError::Exists);
+    }
     Ok(Existing { kind: Some(kind), stored, lookup })
 }
 
@@ -172,9 +176,17 @@ fn authorize(
     mount: &Mount,
     work: &Work,
     path: &VPath,
-    reads_earlier_bytes: bool,
-    existing: Option<ExistingKind>,
+    flags: &mut OpenFlags,
+    kind: Option<ExistingKind>,
+    is_stored: bool,
+    continues: bool,
 ) -> Result<Arc<RightsGuard>, FileError> {
+    // An earlier attempt must not cost a user who may only upload its next one.
+    if continues && !is_stored {
+        flags.read &= allows(&mount.user()?, &path.parent(), Permission::Download);
+    }
+
+    let existing = kind.or(is_stored.then_some(ExistingKind::File));
     let mut wanted = vec![];
     if matches!(existing, Some(ExistingKind::File | ExistingKind::Link)) {
         wanted.push(Permission::Overwrite);
@@ -182,7 +194,7 @@ fn authorize(
     if existing != Some(ExistingKind::File) {
         wanted.push(Permission::Upload);
     }
-    if reads_earlier_bytes {
+    if flags.read && (existing.is_some() || continues) {
         wanted.push(Permission::Download);
     }
     mount.authorize(work, &path.parent(), &wanted)
@@ -197,9 +209,9 @@ async fn exclusive(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-) -> Result<Arc<dyn OpenFile>, FileError> {
+) -> Result<Opened, FileError> {
     if mount.root.has_objects() {
-        return Ok(version::open(mount, change, rights, path, flags, None).await?.file());
+        return version::open(mount, change, rights, path, flags, None).await;
     }
     let handle = mount.session.take_handle()?;
     let charge = mount.charge_now(change, 0, 1).await?;
@@ -232,11 +244,12 @@ async fn exclusive(
     if flags.write && !is_written_in_place {
         let empty = file.stat(&change.guard).await.map_err(|error| mount.failure(error))?;
         drop(handle);
-        return Ok(version::open(mount, change, rights, path, flags, Some(empty)).await?.file());
+        return version::open(mount, change, rights, path, flags, Some(empty)).await;
     }
-    let file = mount.note_inode(change, file).await?;
+    let file = mount.note_inode_and_stat(change, file).await?;
     let transfer = Transfer::new(path, rights.reached()).creating();
-    Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
+    let append = flags.write.then_some(flags.append);
+    Ok(Opened::InPlace(InPlaceFile::open(mount.clone(), file, transfer, flags.read, append, handle)))
 }
 
 /// Releases the quota reserved for a file or link whose creation failed. If it may exist despite the error, the quota
@@ -265,5 +278,5 @@ async fn in_place(
     let target = mount.target_unless_same(&path, file.real_path());
     let (file, stat) = mount.note_inode_and_stat(change, file).await?;
     let transfer = Transfer::new(path, rights.reached()).editing(true).of_file(&stat).leading_to(target);
-    Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
+    Ok(InPlaceFile::open(mount.clone(), (file, stat), transfer, flags.read, Some(flags.append), handle))
 }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use flotilla_model::{FileVerb, Permission};
-use flotilla_vfs::{FileKind, GuardRef, VfsError};
+use flotilla_vfs::{FileKind, FileStat, GuardRef, VfsError};
 
 use super::move_objects::ObjectRename;
 use super::rename::report_if_moved;
+use super::take;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::{RightsGuard, StorageUser, differ_by_folder, require};
@@ -52,16 +53,18 @@ async fn rename_stored(
     }
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
-    mount.resumes().fail_overtaken_parts(work, from).await?;
+    let seen = take::prepare(mount, work, from).await?;
     if from != to {
         mount.keep_before_rename(work, to).await?;
+        mount.resumes().forget_left_notes(work, to).await?;
     }
-    if let Err(failure) = replace(mount, &change, rights, [from, to], replaced).await {
+    if let Err(failure) = replace(mount, &change, rights, [from, to], seen.as_ref(), replaced).await {
         return Err(mount.resumes().explain(work, from, failure).await);
     }
     if from != to {
         mount.follow_rename(work, from, to).await;
-        mount.forget_stat(to);
+        take::forget(mount, from);
+        take::forget(mount, to);
         mount.resumes().end_notes_at(work, to).await?;
     }
     mount.before_answer(work).await?;
@@ -73,11 +76,12 @@ async fn replace(
     change: &Change<'_>,
     rights: GuardRef,
     [from, to]: [&VPath; 2],
+    seen: Option<&FileStat>,
     replaced: Option<Arc<Upload>>,
 ) -> Result<(), FileError> {
     let (root, durability) = (change.root(), mount.config().durability);
     if let Some(objects) = root.objects() {
-        ObjectRename { mount, change, objects, replaces: true }.run(from, to, &rights).await?;
+        ObjectRename { mount, change, objects, replaces: true, seen }.run(from, to, &rights).await?;
         replace_own(mount, replaced).await;
         return Ok(());
     }

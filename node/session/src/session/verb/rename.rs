@@ -4,6 +4,7 @@ use flotilla_model::FileVerb;
 use flotilla_vfs::{VfsError, VfsResult};
 
 use super::move_objects::ObjectRename;
+use super::take;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
@@ -32,10 +33,12 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
-    mount.resumes().fail_overtaken_parts(work, from).await?;
+    let seen = take::prepare(mount, work, from).await?;
     let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
-        ObjectRename { mount, change: &change, objects, replaces: false }.run(from, to, &rights).await
+        ObjectRename { mount, change: &change, objects, replaces: false, seen: seen.as_ref() }
+            .run(from, to, &rights)
+            .await
     } else {
         let (durability, guard) = (mount.config().durability, RenameGuard::guard(mount, &change, rights));
         let renamed = root.rename(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
@@ -47,7 +50,8 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
         return Err(mount.resumes().explain(work, from, failure).await);
     }
     mount.follow_rename(work, from, to).await;
-    mount.forget_stat(to);
+    take::forget(mount, from);
+    take::forget(mount, to);
     mount.resumes().end_notes_at(work, to).await?;
     mount.before_answer(work).await?;
     mount.report_command(FileVerb::Rename, from, Some(to)).await

@@ -42,7 +42,8 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
         return Ok(());
     }
 
-    source.mount.resumes().fail_overtaken_parts(&work, source.path).await?;
+    let seen = super::take::prepare(source.mount, &work, source.path).await?;
+    let file = seen.as_ref().unwrap_or(file);
     if target.found.is_some() {
         target.mount.keep_before_rename(&work, target.path).await?;
     }
@@ -50,6 +51,9 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
         Err(FileError::Storage(VfsError::CrossDevice)) => copy(&source, file, &target, replaces).await?,
         renamed => renamed?,
     }
+    super::take::forget(source.mount, source.path);
+    super::take::forget(target.mount, target.path);
+
     // The rename is reported even if the session was cut meanwhile.
     source.mount.report_rename_to(source.path, target.mount, target.path).await?;
     source.mount.before_answer(&work).await

@@ -1,10 +1,13 @@
 //! Handles SETSTAT by path. A size is changed through an open file, so that growth is charged like a write.
 
+use std::sync::Arc;
+
 use flotilla_model::{Loss, Permission};
-use flotilla_vfs::{OpenHow, SetStat};
+use flotilla_vfs::{FileStat, OpenHow, SetStat};
 
 use crate::files::FileError;
 use crate::files::path::VPath;
+use crate::rules::rights::RightsGuard;
 use crate::session::file::{attributes, release_inode, resize};
 use crate::session::mount::Mount;
 use crate::session::upload::version;
@@ -33,29 +36,51 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
         upload.check_edited_file(mount, &work).await?;
         return upload.set_stat(mount, &work, wanted).await;
     }
+
+    // A new time or size makes another version. The user knows it if it has known the old one.
+    let is_seen = mount.check_seen(&work, path).await.is_ok();
+    let mut changed = change_stored(mount, &work, &rights, path, wanted).await?;
+    if !mount.root.has_objects() && (wanted.times.is_some() || wanted.size.is_some()) {
+        changed = mount.stored_at(&work, path, true).await.unwrap_or_default();
+    }
+    if is_seen && let Some(changed) = changed {
+        mount.note_seen(&changed);
+    }
+    Ok(())
+}
+
+/// Returns the new version, if the file is in a store and has got one.
+async fn change_stored(
+    mount: &Mount,
+    work: &Work,
+    rights: &Arc<RightsGuard>,
+    path: &VPath,
+    wanted: SetStat,
+) -> Result<Option<FileStat>, FileError> {
     if wanted.size.is_some() {
-        mount.resumes().check_resizable(&work, path).await?;
+        mount.resumes().check_resizable(work, path).await?;
         mount.forget_stat(path);
     }
-    let old_size = if wanted.size.is_some() { mount.stored_size(&work, path).await } else { None };
+    let old_size = if wanted.size.is_some() { mount.stored_size(work, path).await } else { None };
     if wanted.size.zip(old_size).is_some_and(|(size, old_size)| size < old_size) {
-        mount.keep_for_jobs(&work, path, Loss::Content).await?;
+        mount.keep_for_jobs(work, path, Loss::Content).await?;
     }
+    let mut version = None;
     if mount.root.has_objects() {
-        version::set_stat(mount, &work, &rights, path, wanted).await?;
+        version = version::set_stat(mount, work, rights, path, wanted).await?;
     } else if let Some(size) = wanted.size {
-        change_size(mount, &work, path, size).await?;
+        change_size(mount, work, path, size).await?;
     }
     if let Some(size) = wanted.size.filter(|size| old_size != Some(*size)) {
-        mount.report_truncation(path, mount.link_target(&work, path).await, size).await?;
+        mount.report_truncation(path, mount.link_target(work, path).await, size).await?;
     }
     let others = SetStat { size: None, ..wanted };
     if mount.root.has_objects() || others == SetStat::default() {
-        return Ok(());
+        return Ok(version);
     }
-    let change = mount.begin_change(&work).await?;
+    let change = mount.begin_change(work).await?;
     let done = change.root().set_stat(path.as_bytes(), others, &rights.guard()).await;
-    done.map_err(|error| mount.failure(error))
+    done.map(|()| None).map_err(|error| mount.failure(error))
 }
 
 pub(super) async fn of_link(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
@@ -78,7 +103,9 @@ async fn change_size(mount: &Mount, work: &Work, path: &VPath, size: u64) -> Res
     let rights = mount.authorize(work, &path.parent(), &[Permission::Overwrite])?;
     mount.check_size(size)?;
     if mount.root.has_versions() {
-        return version::set_stat(mount, work, &rights, path, SetStat { size: Some(size), ..SetStat::default() }).await;
+        return version::set_stat(mount, work, &rights, path, SetStat { size: Some(size), ..SetStat::default() })
+            .await
+            .map(drop);
     }
     let change = mount.begin_change(work).await?;
     let how = OpenHow { write: true, ..OpenHow::default() };

@@ -1,14 +1,15 @@
 //! Handles STAT and LSTAT. Both also see the session's unfinished uploads, and the user's interrupted uploads that can
 //! be resumed.
 
+use flotilla_drafts::Told;
 use flotilla_model::Permission;
 use flotilla_vfs::{FileKind, FileStat, VfsError};
 
+use crate::files::path::VPath;
 use crate::files::{FileError, ShownStat, StatView};
 use crate::rules::patterns::NameAccess;
 use crate::session::Session;
-use crate::session::mount::mount_point_stat;
-use crate::session::upload::Told;
+use crate::session::mount::{Mount, mount_point_stat};
 
 pub(super) async fn run(session: &Session, path: &[u8], follow: bool, view: StatView) -> Result<ShownStat, FileError> {
     with_permission(session, path, follow, view, Permission::List).await
@@ -28,29 +29,39 @@ async fn with_permission(
         return home.authorize(&home.begin().await?, &sent.parent(), &[needed]).map(|_| mount_point_stat(&sent).into());
     }
     let (mount, path) = session.resolve(path).await?;
-    let work = mount.begin().await?;
-    let rights = mount.authorize(&work, &path.parent(), &[needed])?;
-    mount.user()?.check_path(&path, NameAccess::Look)?;
-    let upload =
-        if follow { mount.find_upload(&work, &path).await? } else { mount.find_upload_at(&work, &path).await? };
-    if let Some(upload) = upload {
-        mount.authorize_own(&work, &path, &upload, &[needed]).await?;
-        return upload.stat(&mount, &work).await.map(ShownStat::from);
-    }
-    let found =
-        async { mount.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| mount.failure(error)) };
-    let shown = mount.resumes().show(&work, &path, view, found).await;
+    let shown = show(&mount, &path, follow, view, needed).await;
 
-    if shown.as_ref().is_ok_and(|shown| shown.stat.kind == FileKind::File) {
-        mount.resumes().note_shown_size(view);
-    }
     if view == StatView::SftpStat {
         let told = match &shown {
             Ok(shown) if shown.size_withheld.is_none() => Told::Size(shown.stat.size),
             Err(FileError::NotFound) => Told::Missing,
-            _ => Told::Nothing,
+            _ => Told::NoSize,
         };
         mount.note_stat(path, told);
+    }
+    shown
+}
+
+async fn show(
+    mount: &Mount,
+    path: &VPath,
+    follow: bool,
+    view: StatView,
+    needed: Permission,
+) -> Result<ShownStat, FileError> {
+    let work = mount.begin().await?;
+    let rights = mount.authorize(&work, &path.parent(), &[needed])?;
+    mount.user()?.check_path(path, NameAccess::Look)?;
+    if let Some(upload) = mount.drafts_at(&work, path, follow).await?.first() {
+        mount.authorize_own(&work, path, upload, &[needed]).await?;
+        return upload.stat(mount, &work).await.map(ShownStat::from);
+    }
+    let found =
+        async { mount.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| mount.failure(error)) };
+    let shown = mount.resumes().show(&work, path, view, found).await;
+
+    if shown.as_ref().is_ok_and(|shown| shown.stat.kind == FileKind::File) {
+        mount.resumes().note_shown_size(view);
     }
     shown
 }

@@ -7,7 +7,7 @@ use super::{LISTING_REPLY_BYTES, Outcome, Target, extension};
 use crate::{
     codec::ChecksumRequest,
     codec::reply::{self, DATA_HEADER},
-    engine::conflict::Access,
+    engine::{conflict::Access, progress::Progress},
 };
 
 #[derive(Debug)]
@@ -76,6 +76,9 @@ impl HandleWork {
             return Outcome::of(files.space(path).await, |left| reply::space(id, &left));
         }
         match target {
+            Target::File { file, progress: Some(progress), .. } => {
+                self.run_on_upload(id, file.as_ref(), progress).await
+            }
             Target::File { file, .. } => self.run_on_file(id, file.as_ref()).await,
             Target::Directory(listing) => match self {
                 Self::Close => Outcome::Closed(Ok(())),
@@ -84,6 +87,33 @@ impl HandleWork {
                 _ => Outcome::of(listing.lock().await.next_reply(id).await, |reply| reply),
             },
         }
+    }
+
+    async fn run_on_upload(self, id: u32, file: &dyn OpenFile, progress: &Progress) -> Outcome {
+        match &self {
+            Self::Write { data, .. } => {
+                let length = data.len();
+                let outcome = self.run_on_file(id, file).await;
+                progress.note_write(length, matches!(outcome, Outcome::Reply(_)));
+                return outcome;
+            }
+            Self::SetStat(wanted) => progress.note_attributes(*wanted),
+            // `put -f` syncs after Ctrl-C too, which would publish the fragment.
+            Self::Sync => {
+                if let Some(reason) = progress.interruption() {
+                    return FileError::Invalid(reason).into();
+                }
+            }
+            Self::Close => {
+                if let Some(reason) = progress.flaw() {
+                    file.note_interruption(&reason);
+                    file.abandon().await;
+                    return Outcome::Closed(Err(FileError::Invalid(reason)));
+                }
+            }
+            _ => {}
+        }
+        self.run_on_file(id, file).await
     }
 
     async fn run_on_file(self, id: u32, file: &dyn OpenFile) -> Outcome {

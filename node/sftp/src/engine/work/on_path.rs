@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 use super::{Listing, Outcome, Target, extension};
 use crate::{
     codec::{ChecksumRequest, reply},
-    engine::conflict::canonical_from,
+    engine::{conflict::canonical_from, progress::Progress},
 };
 
 /// The maximum size of a NAME reply with one name. It contains the name, of up to `PATH_MAX` bytes, twice.
@@ -16,7 +16,7 @@ const NAME_REPLY_BYTES: usize = 2 * 4096 + 32;
 
 #[derive(Debug)]
 pub(in crate::engine) enum PathWork {
-    Open { path: Vec<u8>, flags: OpenFlags, attributes: SetStat },
+    Open { path: Vec<u8>, flags: OpenFlags, attributes: SetStat, progress: Option<Arc<Progress>> },
     OpenDir { path: Vec<u8>, large_replies: bool },
     Stat { path: Vec<u8> },
     LinkStat { path: Vec<u8> },
@@ -96,7 +96,10 @@ impl PathWork {
     pub async fn run(self, id: u32, files: &dyn Files) -> Outcome {
         let done = |()| reply::ok(id);
         match self {
-            Self::Open { path, flags, attributes } => open(files, path, flags, attributes).await,
+            Self::Open { path, flags, attributes, progress } => match files.open(&path, flags, attributes).await {
+                Ok(file) => Outcome::Opened { target: Target::File { file, append: flags.append, progress }, path },
+                Err(failure) => failure.into(),
+            },
             Self::OpenDir { path, large_replies } => open_dir(files, path, large_replies).await,
             Self::Stat { path } => {
                 Outcome::of(files.stat_as(&path, StatView::SftpStat).await, |shown| match shown.size_withheld {
@@ -128,13 +131,6 @@ impl PathWork {
                 Outcome::of(extension::check_name(id, files, &path, check).await, |reply| reply)
             }
         }
-    }
-}
-
-async fn open(files: &dyn Files, path: Vec<u8>, flags: OpenFlags, attributes: SetStat) -> Outcome {
-    match files.open(&path, flags, attributes).await {
-        Ok(file) => Outcome::Opened { target: Target::File { file, append: flags.append }, path },
-        Err(failure) => failure.into(),
     }
 }
 

@@ -32,6 +32,8 @@ pub(super) struct Naming {
     old_version: Option<FileStat>,
     /// Whether the draft is an edit of `old_version`, and so may replace no other file.
     is_edit: bool,
+    /// Whether `old_version` is the empty file that the upload's own exclusive OPEN has made.
+    has_made_old_version: bool,
     is_unlinked: bool,
     is_renamed: bool,
     /// Whether the client has written at offset 0. It then sends a whole file, even if it has opened a part.
@@ -55,6 +57,15 @@ impl Upload {
 
     pub fn set_old_version(&self, old_version: Option<FileStat>) {
         self.naming.lock().old_version = old_version;
+    }
+
+    pub fn note_made_old_version(&self) {
+        self.naming.lock().has_made_old_version = true;
+    }
+
+    pub fn has_made_old_version(&self) -> bool {
+        let naming = self.naming.lock();
+        naming.has_made_old_version && !naming.is_renamed
     }
 
     pub fn note_edit(&self) {
@@ -111,6 +122,13 @@ impl Upload {
         let needs_same_file = is_resume || is_edit || self.if_taken() == IfTaken::Append;
         if !needs_same_file || self.unstaged.is_cancelled() || self.is_unlinked() {
             return Ok(());
+        }
+
+        if self.needs_base() {
+            return self.check_base(self.at_name(mount, work).await?.as_ref());
+        }
+        if self.has_made_old_version() {
+            return self.check_same_file(mount, work).await;
         }
 
         // CLOSE can then append the draft to a file that has appeared.

@@ -1,7 +1,6 @@
 //! An overlay is a draft that is written over a stored file from its first byte, without gaps. It replaces the file
 //! if it covers it, and otherwise becomes an edit (protocol rule 11.10).
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,6 +11,7 @@ use crate::files::FileError;
 use crate::session::Work;
 use crate::session::file::StoredFile;
 use crate::session::mount::{Change, Mount};
+use crate::session::upload::written::PIECE_BYTES;
 
 impl Upload {
     pub fn lay_over(&self, stored: Arc<StoredFile>) {
@@ -37,28 +37,6 @@ impl Upload {
         under.release(mount).await;
     }
 
-    /// Reserves the quota for a write. The overlay becomes an edit after a gap, or if only a patch fits the quota.
-    pub(super) async fn extend_overlay(&self, mount: &Mount, work: &Work, write: Range<u64>) -> Result<(), FileError> {
-        if write.start > self.size.load(Ordering::Acquire) {
-            return self.become_edit(mount, work).await;
-        }
-
-        let charged = match &*self.phase.read().await {
-            Phase::Staged => self.charge_to(mount, work, write.end).await,
-            _ => Ok(()),
-        };
-        // With a loan, an edit would lack the quota too.
-        if !matches!(charged, Err(FileError::QuotaExceeded(_))) || self.room.has_borrowed() {
-            return charged;
-        }
-
-        // An edit that outgrows the file may reach the quota later, when the old bytes are gone.
-        if self.stat_under(mount, work).await?.is_some_and(|old| write.end <= old.size) {
-            return self.become_edit(mount, work).await;
-        }
-        charged
-    }
-
     /// Turns an overlay into an edit before its size is set, unless it can then replace the stored file.
     pub(super) async fn prepare_resize(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), FileError> {
         let change = mount.begin_change(work).await?;
@@ -73,12 +51,21 @@ impl Upload {
         self.apply_overlay(mount, &change, Some(size), &mut *self.phase.write().await).await
     }
 
-    async fn may_replace(&self, mount: &Mount, change: &Change<'_>, old: &FileStat) -> Result<bool, FileError> {
+    pub(super) async fn may_replace(
+        &self,
+        mount: &Mount,
+        change: &Change<'_>,
+        old: &FileStat,
+    ) -> Result<bool, FileError> {
         self.staged.writable(change).may_replace(old, &change.guard).await.map_err(|error| mount.failure(error))
     }
 
-    /// Writes an overlay into the stored file. Does nothing for any other upload.
+    /// Writes an overlay or an append into the stored file. Does nothing for any other upload.
     pub async fn become_edit(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        if self.is_pending_append() {
+            return self.store_append(mount, work).await;
+        }
+
         let change = mount.begin_change(work).await?;
         self.apply_overlay(mount, &change, None, &mut *self.phase.write().await).await
     }
@@ -112,6 +99,11 @@ impl Upload {
     ) -> Result<(), FileError> {
         let Some(under) = self.under() else { return Ok(()) };
 
+        // One write fills a lock file. A replacement would free its name for a moment on SMB.
+        if self.has_made_old_version() && self.size.load(Ordering::Acquire) <= PIECE_BYTES {
+            return self.apply_overlay(mount, change, None, phase).await;
+        }
+
         // The sync comes first, to keep the time between the checks and the publication short.
         self.note_outcome(mount, self.staged.sync(&change.guard)).await?;
         let is_shared = under.file.has_other_writer().await;
@@ -120,7 +112,7 @@ impl Upload {
 
         // A collector has taken the old bytes, so an edit would put the new ones into no file.
         if named.is_none() && under.file.writable(change).has_lost_its_name(&change.guard).await.unwrap_or(true) {
-            if self.old_version().is_some_and(|old| old.size > size) {
+            if self.has_made_old_version() || self.old_version().is_some_and(|old| old.size > size) {
                 return Err(VfsError::Stale.into());
             }
             self.set_if_taken(IfTaken::Yield);

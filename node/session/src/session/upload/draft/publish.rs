@@ -38,8 +38,12 @@ impl Upload {
         }
 
         for _ in 0..MAX_ATTEMPTS {
+            if self.is_pending_append() {
+                Box::pin(self.join_arrival(mount, &change, &mut phase)).await?;
+            }
             if let Phase::Stored(stored) = &*phase {
                 self.note_outcome(mount, stored.file.flush(self.durability(mount), &work.guard)).await?;
+                self.state.note(stored.check_stored(mount, &change).await)?;
                 return mount.before_answer(work).await;
             }
 
@@ -63,13 +67,20 @@ impl Upload {
             self.note_outcome(mount, self.staged.flush(self.durability(mount), &change.guard)).await?;
         }
         self.check_whole()?;
+        if self.is_pending_append() {
+            self.authorize_new_file(mount, change).await?;
+        }
+        if !self.room.is_file.swap(true, Ordering::AcqRel) {
+            self.charge_to(mount, change, self.size.load(Ordering::Acquire)).await?;
+        }
         self.keep_replaced_file(mount, change).await?;
+        mount.resumes().forget_left_notes(change, &VPath::from_storage(self.target().1)).await?;
         if self.needs_guard_until_published() {
             self.give_up_part(mount).await?;
         } else {
             self.forget_note(mount).await?;
         }
-        if self.lacks_old_bytes() {
+        if self.lacks_old_bytes() || self.has_made_old_version() {
             self.check_same_file(mount, change).await?;
         }
 
@@ -178,7 +189,7 @@ impl Upload {
 
     fn publish_guard(&self, mount: &Mount, change: &Change<'_>) -> Result<GuardRef, FileError> {
         // Replacing a file that has appeared at the name since OPEN needs the `overwrite` permission.
-        let rights = if self.has_base() || self.is_kept_version.load(Ordering::Acquire) {
+        let rights = if self.has_base() || self.has_made_old_version() || self.is_kept_version.load(Ordering::Acquire) {
             Arc::clone(&change.guard)
         } else {
             RightsGuard::new(&change.guard, mount.user()?, &[]).guard()
@@ -205,7 +216,7 @@ impl Upload {
     }
 
     pub(super) fn become_stored(&self, mount: &Mount, stored: Arc<StoredFile>) -> Phase {
-        stored.was_draft.store(true, Ordering::Release);
+        stored.was_draft.store(!self.has_made_old_version(), Ordering::Release);
         self.stored.get_or_init(|| Arc::clone(&stored));
         self.unstaged.cancel();
         mount.remove_upload(self);
