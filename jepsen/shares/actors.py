@@ -31,6 +31,8 @@ def log_in(user, address=SINGLE_NODE):
     line = socket.create_connection(address)
     line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     transport = paramiko.Transport(line)
+    # With paramiko's own banner, a refused CLOSE would end the channel.
+    transport.local_version = "SSH-2.0-tests"
     transport.banner_timeout = transport.handshake_timeout = 60
     transport.connect(username=user, pkey=paramiko.PKey.from_path(KEY))
 

@@ -21,6 +21,8 @@ MIB = 1 << 20
 PROGRAM = os.environ["FLOTILLA_BIN"]
 STORES = "[stores]\nallowed_addresses = ['127.0.0.1/32']\nlate_seconds = 1\n"
 PASSPHRASE = "the passphrase of the tests"
+# A node treats paramiko's own banner specially, because its scripts never read the answer to CLOSE. These tests do.
+PLAIN_BANNER = "SSH-2.0-tests"
 # Credential services are either mocks on loopback or unreachable.
 NO_CLOUD = {name: "http://127.0.0.1:1" for name in ["AWS_EC2_METADATA_SERVICE_ENDPOINT", "AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_ENDPOINT_URL_STS", "AZURE_AUTHORITY_HOST", "AZURE_IMDS_ENDPOINT"]}
 
@@ -29,10 +31,11 @@ class Client(paramiko.SFTPClient):
     all = []
 
     @classmethod
-    def log_in(cls, port, username, **credential):
+    def log_in(cls, port, username, banner=PLAIN_BANNER, **credential):
         line = socket.create_connection(("127.0.0.1", port))
         line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         transport = paramiko.Transport(line)
+        transport.local_version = banner
         transport.connect(username=username, **credential)
         client = cls.from_transport(transport)
         client.port = port

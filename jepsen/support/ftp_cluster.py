@@ -66,6 +66,8 @@ class FtpCluster(Cluster):
         passive = self.passive_ports[node]
         text = f"[ftp]\npassive_ports = '{passive[0]}-{passive[-1]}'\nrelay_port = {relay}\n[ftp.tls]\n"
         text += f"certificate_file = '{self.certificate}'\nkey_file = '{self.certificate.with_suffix('.key')}'\n"
+        # ftplib resumes no TLS session.
+        text += "require_reuse = false\n"
         for port, (name, given) in zip(ports, listeners.items(), strict=True):
             keys = {"host": "127.0.0.1", "tls": "required"} | given
             listener = self.listeners[node][name] = Listener(keys.pop("host"), port, keys["tls"], self.certificate)

@@ -10,7 +10,7 @@ use super::{permissions, protocols, size};
 pub const MEMBERSHIPS: [&str; 3] = ["Primary", "Secondary", "No effect"];
 
 /// The name and the label of each field.
-pub const LABELS: [(&str, &str); 49] = [
+pub const LABELS: [(&str, &str); 50] = [
     ("public_keys", "Public keys"),
     ("password", "Password"),
     ("permissions", "Permissions"),

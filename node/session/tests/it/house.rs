@@ -195,6 +195,7 @@ pub const WRITE: OpenFlags = OpenFlags {
     exclusive: false,
     continues: None,
     whole: None,
+    follows_reconnect: false,
 };
 pub const READ: OpenFlags = OpenFlags {
     read: true,
@@ -205,6 +206,7 @@ pub const READ: OpenFlags = OpenFlags {
     exclusive: false,
     continues: None,
     whole: None,
+    follows_reconnect: false,
 };
 
 /// Uploads a file with OPEN, WRITE and CLOSE.

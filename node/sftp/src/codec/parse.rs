@@ -104,5 +104,6 @@ fn open_flags(bits: u32) -> OpenFlags {
         exclusive: bits & open::EXCLUSIVE != 0,
         continues: None,
         whole: None,
+        follows_reconnect: false,
     }
 }

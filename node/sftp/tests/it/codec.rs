@@ -54,7 +54,7 @@ proptest! {
         let flag = |bit: u32| bits & bit != 0;
         let flags = OpenFlags {
             read: flag(1), write: flag(2), append: flag(4), create: flag(8), truncate: flag(16), exclusive: flag(32),
-            continues: None, whole: None,
+            continues: None, whole: None, follows_reconnect: false,
         };
         prop_assert_eq!(parse(&bytes), Ok(Request::Open { id, path: name, flags, attributes: wanted }));
         let bytes = encode(theirs::Read { id, handle: (&path).into(), offset, len: length }.into());

@@ -161,7 +161,7 @@ impl Transfer {
         if self.via != RequestSource::Command {
             mount.session.note_downloaded(bytes as u64);
             if let Some(opened) = self.unread.lock().take() {
-                mount.note_download(&self.path, &opened);
+                mount.note_downloaded_version(&self.path, &opened);
             }
         }
     }

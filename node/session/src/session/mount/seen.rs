@@ -24,7 +24,7 @@ fn key_of(path: &VPath) -> u64 {
 
 impl Mount {
     /// Records that the client gets bytes of `file`.
-    pub(crate) fn note_download(&self, path: &VPath, file: &FileStat) {
+    pub(crate) fn note_downloaded_version(&self, path: &VPath, file: &FileStat) {
         self.downloads.insert(key_of(path), self.seen_version(file));
         self.note_seen(file);
     }

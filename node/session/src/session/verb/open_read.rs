@@ -38,7 +38,7 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
     let (file, stat) = mount.note_inode_and_stat(work, file).await?;
     // A client need not send a READ for an empty file.
     if stat.size == 0 && crate::RequestSource::current() != crate::RequestSource::Command {
-        mount.note_download(&path, &stat);
+        mount.note_downloaded_version(&path, &stat);
     }
     let transfer = Transfer::new(path, rights.reached()).fetching(&stat).leading_to(target);
     Ok(InPlaceFile::open(mount.clone(), (file, stat), transfer, true, None, handle))
