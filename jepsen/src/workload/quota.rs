@@ -63,7 +63,11 @@ const AT_REST: Duration = Duration::from_secs(60);
 
 pub async fn prepare(world: &World) -> Result<()> {
     for &(user, quota) in USERS {
-        world.make_user(user, 0, quota.bytes, quota.files).await?;
+        let mut fields = json!({"quota_size": quota.bytes, "quota_files": quota.files});
+        if user == USERS[0].0 {
+            fields["filters"] = json!({"upload_mode": "resumable"});
+        }
+        world.make(user, fields).await?;
         record_quota(world, user, quota);
     }
     Ok(())

@@ -9,12 +9,22 @@ use flotilla_jepsen::rest::Rest;
 const SOON: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_missing_mount_option_shows_on_other_nodes_until_it_is_mended() {
+async fn a_missing_mount_option_is_refused_until_it_is_accepted_and_shows_until_it_is_mended() {
     let mut lab = Lab::start(3).await.unwrap();
     let table = lab.folder().join("mountinfo");
     let cover = r#"sed 's/ - .*/ - nfs4 nas:files rw,hard/' /proc/$$/mountinfo >"$0" &&
         mount --bind "$0" /proc/$$/mountinfo && exec "$@""#;
     lab.stop(3).await.unwrap();
+
+    let check =
+        format!("unshare --mount sh -c \"$COVER\" {table:?} \"$PROGRAM\" config check --config node3/flotilla.toml");
+    let script =
+        format!("COVER=$(cat <<'END'\n{cover}\nEND\n); refused 'lookupcache=none.*accept_missing_options' {check}");
+    lab.shell(&script).await.unwrap();
+
+    let storage = format!("name = 'files'\npath = {:?}\naccept_missing_options = ['lookupcache=none']", lab.files());
+    std::fs::create_dir_all(lab.folder().join("node3/conf.d")).unwrap();
+    std::fs::write(lab.folder().join("node3/conf.d/storage.toml"), format!("[[storage]]\n{storage}")).unwrap();
     lab.restart_under(3, &["unshare", "--mount", "sh", "-c", cover, table.to_str().unwrap()]).await.unwrap();
     lab.until_ready(SOON).await.unwrap();
 

@@ -62,6 +62,8 @@ pub enum ResumeStyle {
     Plain,
     /// It sends STAT, opens with CREAT, and begins beyond offset 0.
     WithCreate,
+    /// It has one of these two styles.
+    Either,
     /// It opens without CREAT, and asks the handle for the size.
     ByHandle,
 }
@@ -103,7 +105,7 @@ pub enum Start {
     Never,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
     /// Create an empty file at the name, and edit it. The storage refuses a taken name.
     Create,
@@ -206,12 +208,16 @@ fn is_resume(flags: Flags, name: NameState, start: Start) -> bool {
     }
 
     let knows_size = matches!(name.told, Told::Size(1..));
+    let may_send_all = !flags.append && matches!(start, Start::Unknown | Start::At(0));
+    let is_plain_resume = knows_size && !flags.create;
+    let is_resume_with_create = knows_size && flags.create && !may_send_all;
+
     match (start, name.resume_style) {
         (Start::Length(length), _) => length > 0,
         (Start::End, _) => false,
-        (_, ResumeStyle::Plain) => knows_size && !flags.create,
-        (Start::Unknown | Start::At(0), ResumeStyle::WithCreate) => knows_size && flags.create && flags.append,
-        (_, ResumeStyle::WithCreate) => knows_size && flags.create,
+        (_, ResumeStyle::Plain) => is_plain_resume,
+        (_, ResumeStyle::WithCreate) => is_resume_with_create,
+        (_, ResumeStyle::Either) => is_plain_resume || is_resume_with_create,
         // After a cut, the handle shows the size of the draft.
         (_, ResumeStyle::ByHandle) => !flags.create && !matches!(name.draft, Draft::Cut(_)),
     }

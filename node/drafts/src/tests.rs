@@ -127,6 +127,8 @@ fn only_the_mode_whole_tells_resumes_from_appends_and_edits() {
         ("sftp reput", append, ResumeStyle::WithCreate, Told::Size(9), Start::Unknown, resume),
         ("lftp put -c", create, ResumeStyle::WithCreate, Told::Size(9), Start::At(9), resume),
         ("lftp without a write", create, ResumeStyle::WithCreate, Told::Size(9), Start::Never, resume),
+        ("reput behind sshd", append, ResumeStyle::Either, Told::Size(9), Start::Unknown, resume),
+        ("libssh behind sshd", plain, ResumeStyle::Either, Told::Size(9), Start::Unknown, resume),
         ("SIZE and APPE", append, ResumeStyle::Plain, Told::Nothing, Start::Length(9), resume),
         ("REST and STOR", create, ResumeStyle::Plain, Told::Nothing, Start::Length(9), resume),
         ("APPE", append, ResumeStyle::Plain, Told::Nothing, Start::End, record),

@@ -147,7 +147,8 @@ impl Default for Config {
 pub struct Engine {
     shared: Arc<EngineCore>,
     assembler: Assembler,
-    initialized: bool,
+    /// The version in the client's INIT, once that has arrived.
+    version: Option<u32>,
     /// The longest WRITE that the channel has announced, once the client has asked for it.
     write_length: Option<usize>,
     has_got_real_path: bool,
@@ -160,13 +161,7 @@ impl Engine {
             config.reply_bytes = config.reply_bytes.min(MAX_REPLY_BYTES_WITH_READ_AHEAD);
         }
         let shared = Arc::new(EngineCore::new(files, config, out));
-        Self {
-            shared,
-            assembler: Assembler::default(),
-            initialized: false,
-            write_length: None,
-            has_got_real_path: false,
-        }
+        Self { shared, assembler: Assembler::default(), version: None, write_length: None, has_got_real_path: false }
     }
 
     /// Processes bytes received on the channel. It may wait for memory to hold a request, but never for the client to

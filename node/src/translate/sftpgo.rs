@@ -68,7 +68,11 @@ fn transfers(settings: &mut Settings, out: &mut Translation) -> Result<()> {
     let key = common(settings, "upload_mode");
     let mode: u32 = settings.number(&key)?.unwrap_or(0);
     match mode & 3 {
-        0 => out.note(&key, "a file appears when its upload ends. sftp.upload_mode = 0 shows it at once"),
+        0 => out.note(
+            &key,
+            "a file appears when its upload ends, and resumes are refused. sftp.upload_mode = 2 allows them, and 0 also \
+             shows a file at once",
+        ),
         1 => out.file.set("sftp.upload_mode", 1),
         _ => out.file.set("sftp.upload_mode", 2),
     }

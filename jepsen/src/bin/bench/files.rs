@@ -52,8 +52,8 @@ pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
 pub async fn again(lab: &Lab, size: &Size) -> Result<()> {
     const CUT: &str = "sftp n1 'rm large.bin'; soon counts 0 0
         (exec sftp -l 8000 -F ssh_config -b - n2 <<<'put large.bin') & soon staged 4000000; kill -9 $!";
-    lab.shell(&format!("flotilla user update demo --home-dir $FILES/again --quota-size {}", size.large_mib << 20))
-        .await?;
+    let update = "flotilla user update demo --home-dir $FILES/again --upload-mode resumable --quota-size";
+    lab.shell(&format!("{update} {}", size.large_mib << 20)).await?;
     let (mut new, mut replaced, mut resumed) = (vec![], vec![], vec![]);
     for _ in 0..size.rounds {
         new.push(timed_script(lab, "sftp n1 'put large.bin'").await?);

@@ -31,7 +31,7 @@ pub async fn prepare(world: &World) -> Result<()> {
     eventually(AFTER_RECOVERY, "the folder is made", is_made).await.with_context(|| folder.to_string())?;
     let mount = json!({"name": OBSERVER, "virtual_path": format!("/{SUBPATH}"), "subpath": SUBPATH});
     for guest in GUESTS {
-        world.make(guest, json!({"virtual_folders": [mount]})).await?;
+        world.make(guest, json!({"virtual_folders": [mount], "filters": {"upload_mode": "resumable"}})).await?;
     }
     super::record_quota(world, OBSERVER, QUOTA);
     Ok(())

@@ -84,6 +84,7 @@ enum Fault {
 async fn a_fault_of_the_storage_keeps_the_synced_part() {
     let share = Share::new(vec![Client::like(Protocol::Nfs); 3]);
     let lab = start(&share).await;
+    lab.shell("flotilla user update ann --upload-mode resumable").await.unwrap();
 
     for fault in [Fault::FullShare, Fault::LostPages, Fault::AtPublishing, Fault::BrokenMount] {
         for replaces in [false, true] {

@@ -2,7 +2,7 @@
 random 1000 old
 random 4000000 new
 sftp n1 'put old f'
-flotilla user update demo --upload-bandwidth 100 --quota-size 100GB
+flotilla user update demo --upload-mode resumable --upload-bandwidth 100 --quota-size 100GB
 (exec sftp -F ssh_config -R 2 -b - n1 <<<'put new f') &
 soon says '"in_use": true' flotilla upload list -o json
 id=$(flotilla upload list --user demo | awk 'NR == 2 { print $2 }')

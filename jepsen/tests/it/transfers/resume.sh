@@ -16,7 +16,7 @@ interrupt() {
   RANDOM=$1
   puttygen demo.key -o demo.ppk
   ssh-keyscan -t ed25519 -p "$PORT" 127.0.0.1 | ssh-keygen -lf - | cut -d' ' -f2 >fingerprint
-  flotilla user update demo --upload-bandwidth 1000 --quota-size 100GB
+  flotilla user update demo --upload-mode resumable --upload-bandwidth 1000 --quota-size 100GB
   random $SIZE source
   for name in $NAMES; do "by_${name%.*}" 2 put "$name" & done
   soon staged $((6 * (2000000 + RANDOM * 40)))

@@ -7,6 +7,7 @@ random 1000 f; random 9000000 large
 refused base_home_dir flotilla subsystem -c . -d /
 sftp n9 'put f ../../f'; cmp f "$FILES/$ME/f"
 fails sftp n9 'get /etc/passwd'
+fails sftp n9 'reput large f'; cmp f "$FILES/$ME/f"
 
 # ForceCommand sends commands here too. Their clients keep the input open.
 mkfifo silent

@@ -15,6 +15,8 @@ pub enum Habit {
     ResumesFromListings,
     /// It resumes by a STAT and an OPEN with CREAT. Its OPEN without CREAT is an append or an edit.
     ResumesWithCreate,
+    /// It may be one of the clients with `ResumesWithCreate`, or one that resumes by the plain rules.
+    ResumesEitherWay,
     /// It opens without CREAT only to resume, and asks the handle for the size.
     ResumesByHandle,
     /// It reconnects by itself, and may then send a later block of its file at the place where it goes on. Only its
@@ -73,7 +75,7 @@ const KNOWN: &[Known] = &[
     Known { prefix: "libssh2_1.1", version: 0, habits: &[LargeListings] },
     Known { prefix: "Ruby/Net::SSH", version: 0, habits: &[LargeListings] },
     Known { prefix: "rclone/", version: 0, habits: &[LargeListings] },
-    // The later drafts of SFTP call the size at OPEN a hint. Behind sshd, only this row fits WinSCP.
+    // The later drafts of SFTP call the size at OPEN a hint.
     Known { prefix: "", version: 4, habits: &[AnnouncesTooMuch] },
 ];
 
@@ -87,6 +89,16 @@ impl Client {
         let name = name.strip_prefix("SSH-2.0-").or(name.strip_prefix(FTP_CLIENT)).unwrap_or(name).trim_start();
         let known = KNOWN.iter().find(|known| name.starts_with(known.prefix) && sftp_version >= known.version);
         known.map_or_default(|known| Client(known.habits))
+    }
+
+    /// Returns what is known without a banner. lftp asks for a later version than 3, and OpenSSH's `sftp` begins by
+    /// asking for the limits. paramiko, JSch and sshfs do neither, so their appends go on working.
+    pub fn behind_sshd(sftp_version: u32, asks_for_limits: bool) -> Client {
+        match sftp_version {
+            4.. => Client(&[ResumesEitherWay, AnnouncesTooMuch]),
+            _ if asks_for_limits => Client(&[ResumesEitherWay]),
+            _ => Client::default(),
+        }
     }
 
     pub fn has(self, habit: Habit) -> bool {

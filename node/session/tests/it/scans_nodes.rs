@@ -52,7 +52,9 @@ impl Town {
 
     /// Builds two nodes on which an upload becomes resumable without delay.
     async fn of_today() -> Town {
-        Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await
+        let upload_mode = flotilla_model::UploadMode::Resumable;
+        let config = CoreConfig { keep_after: Duration::ZERO, upload_mode, ..CoreConfig::default() };
+        Town::with(1, 2, config, |plain| plain).await
     }
 
     async fn with(

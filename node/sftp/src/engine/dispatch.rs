@@ -47,8 +47,10 @@ impl Engine {
     async fn packet(&mut self, frame: &Frame<'_>, inline: &mut InlineContext<'_>) -> DispatchResult {
         match parse(frame.bytes()) {
             Ok(Request::Init { version }) => self.init(version, inline),
-            Ok(_) if !self.initialized => Err(CloseReason::Protocol("request before INIT".to_owned())),
-            Ok(request) => self.request(request, frame, inline).await,
+            Ok(request) => {
+                self.identify_client(&request)?;
+                self.request(request, frame, inline).await
+            }
             Err(malformed) => Err(self.refuse(malformed, inline)),
         }
     }
@@ -56,12 +58,23 @@ impl Engine {
     /// Answers INIT with version 3. Newer clients fall back to it. As with OpenSSH, older clients also get 3, and
     /// disconnect if they cannot use it.
     fn init(&mut self, version: u32, inline: &mut InlineContext<'_>) -> DispatchResult {
-        if self.initialized || version == 0 {
+        if self.version.is_some() || version == 0 {
             return Err(CloseReason::Protocol("unexpected INIT".to_owned()));
         }
-        self.initialized = true;
-        self.shared.channel.get_or_init(|| ChannelId::unique(Client::of(&self.shared.config.banner, version)));
+        self.version = Some(version);
         inline.answer(&self.shared, reply::version());
+        Ok(())
+    }
+
+    /// Looks the client up at its first request, which is part of the evidence behind sshd.
+    fn identify_client(&self, request: &Request<'_>) -> DispatchResult {
+        let version = self.version.ok_or_else(|| CloseReason::Protocol("request before INIT".to_owned()))?;
+        let asks_for_limits = matches!(request, Request::Extended { request: ExtendedRequest::Limits, .. });
+
+        self.shared.channel.get_or_init(|| match self.shared.config.banner.as_str() {
+            "" => ChannelId::unique(Client::behind_sshd(version, asks_for_limits)),
+            banner => ChannelId::unique(Client::of(banner, version)),
+        });
         Ok(())
     }
 

@@ -61,7 +61,7 @@ fn advice(key: &str) -> Option<&'static str> {
         "common.defender.enabled" => "bans are always on, with the rules of [sftp.penalties]",
         "common.tz" => "name the zone of access times in rules.time_zone",
         "data_provider.track_quota" => "usage is always counted, and quotas always hold",
-        "ftpd.bindings.tls_session_reuse" => "ftp.tls.require_reuse applies to all listeners",
+        "ftpd.bindings.tls_session_reuse" => "ftp.tls.require_reuse applies to all listeners, and is on by default",
         "kms.secrets.master_key" => "save it in a file, and give that to the import with --master-key-file",
         "sftpd.password_authentication" => "deny passwords to the users or to their group. See docs/logins.md",
         "sftpd.host_key_algorithms" | "sftpd.public_key_algorithms" => "sftp.signature_algorithms is one list for both",

@@ -2,6 +2,7 @@
 //! time budget of 90 seconds.
 
 mod blobs;
+mod collect;
 mod credits;
 mod delivery;
 mod escrow;

@@ -93,6 +93,8 @@ impl Resumes<'_> {
         let client = self.mount.channel.client;
         if client.has(Habit::ResumesWithCreate) {
             ResumeStyle::WithCreate
+        } else if client.has(Habit::ResumesEitherWay) {
+            ResumeStyle::Either
         } else if client.has(Habit::ResumesByHandle) {
             ResumeStyle::ByHandle
         } else {

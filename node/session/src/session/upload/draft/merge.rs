@@ -76,17 +76,16 @@ impl Upload {
     }
 
     /// Keeps the other appends away from the file at the name, so that no two records mix. Returns `None` if the file
-    /// cannot be locked, for example because another program holds a lock on all of it.
+    /// is missing, or if its storage has no locks.
     async fn lock_arrival(&self, mount: &Mount, change: &Change<'_>) -> Result<Option<Arc<dyn File>>, FileError> {
         let deadline = Instant::now() + MAX_LOCK_WAIT;
-        while Instant::now() < deadline {
+        loop {
             match self.staged.writable(change).lock_target(&change.guard).await {
                 // The holder may be another machine, so there is no event to wait for.
-                Err(VfsError::BeingWritten) => sleep(LOCK_POLL_INTERVAL).await,
+                Err(VfsError::BeingWritten) if Instant::now() < deadline => sleep(LOCK_POLL_INTERVAL).await,
                 locked => return locked.map_err(|error| mount.failure(error)),
             }
         }
-        Ok(None)
     }
 
     /// Copies the draft into `stored` and discards it. The handles then edit `stored`.

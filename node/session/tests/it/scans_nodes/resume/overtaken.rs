@@ -63,7 +63,8 @@ async fn a_resume_that_fails_at_its_close_blocks_the_name() {
 
 #[tokio::test]
 async fn a_cut_upload_blocks_a_later_file_where_no_part_is_kept() {
-    let config = CoreConfig { keep_after: Duration::ZERO, keep: Duration::ZERO, ..CoreConfig::default() };
+    let upload_mode = flotilla_model::UploadMode::Resumable;
+    let config = CoreConfig { keep_after: Duration::ZERO, keep: Duration::ZERO, upload_mode, ..CoreConfig::default() };
     let town = Town::with(1, 2, config, |plain| plain).await;
 
     let first = town.session(0).await;
