@@ -15,5 +15,15 @@ def sshd(cluster, tmp_path_factory):
 
 
 @pytest.fixture
-def site_for(cluster, sshd):
-    return lambda mode: sshd.site() if mode == "sshd" else cluster.site(mode, cluster.files)
+def site_for(request, cluster):
+    """Returns a function that makes a new account. Its storage is `folder`, `encrypted` or the fixture of a store."""
+
+    def site_for(mode, storage="folder"):
+        if mode == "sshd":
+            return request.getfixturevalue("sshd").site()
+
+        folders = {"folder": cluster.files, "encrypted": cluster.vault}
+        store = folders.get(storage) or request.getfixturevalue(storage)
+        return cluster.site(mode, store)
+
+    return site_for

@@ -1,6 +1,7 @@
 """The faults that stay. `docs/limits.md` has the same list, and a test compares them.
 
-A fault on sshd needs an entry too, so the runs check what each entry says about sshd.
+The default mode has an entry only where the requests leave a node no way to do better.
+A fault on sshd needs an entry too, unless only sshd has it. So the runs check what each entry says about sshd.
 """
 
 from collections.abc import Callable
@@ -9,8 +10,9 @@ from dataclasses import dataclass
 from outcome import HALF_FILE, RECORD_BYTES, WRONG_SUCCESS, Outcome, Run
 
 MODES = ["direct", "whole", "resumable"]
+# The modes that an operator must choose. They allow resumes and lftp's retry.
+CHOSEN_MODES = ["direct", "resumable"]
 SAME = "the same"
-RESUMERS = "`curl -C -`, lftp's `put -c`, a resuming paramiko script"
 
 
 @dataclass(frozen=True)
@@ -36,50 +38,38 @@ def resumes_other_file(outcome: Outcome, run: Run) -> bool:
     return outcome.scenario.job.task == "resume" and run.has_met_file and is_other
 
 
+def script_resumes_other_file(outcome: Outcome, run: Run) -> bool:
+    return outcome.scenario.job.program == "paramiko" and resumes_other_file(outcome, run)
+
+
+def script_has_joined_files(outcome: Outcome, run: Run) -> bool:
+    """Whether the collector has come after the script's wrong success, and not during its upload."""
+    is_later = outcome.scenario.is_emptied and outcome.taken[-1:] == run.files[-1:]
+    has_only_that = all(outcome.is_whole(file) for file in outcome.taken[:-1])
+    return script_resumes_other_file(outcome, run) and is_later and has_only_that
+
+
 def resumes_other_part(outcome: Outcome, run: Run) -> bool:
     return outcome.scenario.job.task == "resume" and outcome.scenario.is_cut and run.export != outcome.runs[0].export
 
 
-def resumes_unnoted_upload(outcome: Outcome, _: Run) -> bool:
-    return outcome.scenario.name == "offsets resume" and outcome.scenario.is_cut and outcome.scenario.moment == "early"
-
-
-def never_closes(outcome: Outcome, _: Run) -> bool:
-    return outcome.scenario.job.task == "unclosed"
+def abandons_file(outcome: Outcome, _: Run) -> bool:
+    return outcome.scenario.job.task == "abandoned"
 
 
 def loses_close(outcome: Outcome, run: Run) -> bool:
     scenario = outcome.scenario
     is_lost = scenario.is_cut and scenario.moment == "close" and run is outcome.runs[0]
-    return is_lost and scenario.job.program == "curl" and scenario.job.task != "temporary"
+    is_curl = scenario.job.program == "curl" and scenario.job.task != "temporary"
+    return is_lost and (is_curl or scenario.job.task == "unclosed")
 
 
 def overlaps(outcome: Outcome, run: Run) -> bool:
     return run.rival is not None and outcome.scenario.job.task not in ["temporary", "append"]
 
 
-def is_collected_while_open(outcome: Outcome, run: Run) -> bool:
-    scenario = outcome.scenario
-    return scenario.trouble == "collector" and run is outcome.runs[0] and scenario.job.task != "temporary"
-
-
-def appends_to_collected_file(outcome: Outcome, run: Run) -> bool:
-    return outcome.scenario.job.task == "append" and run.has_met_file and is_collected_while_open(outcome, run)
-
-
 def is_disturbed(outcome: Outcome, _: Run) -> bool:
     return bool(outcome.scenario.trouble) and outcome.scenario.job.task != "temporary"
-
-
-def extends_stored_file(outcome: Outcome, run: Run) -> bool:
-    if outcome.scenario.job.task not in ["append", "resume"] or not run.has_met_file:
-        return False
-    return bool(outcome.scenario.trouble) or resumes_other_file(outcome, run)
-
-
-def cannot_finish_fragment(outcome: Outcome, run: Run) -> bool:
-    is_refused = run.code != 0 and "changing a stored file" in run.output
-    return outcome.scenario.name in ["lftp put", "lftp resume"] and outcome.scenario.is_cut and is_refused
 
 
 def sends_stale_buffer(outcome: Outcome, run: Run) -> bool:
@@ -102,15 +92,55 @@ def has_one_later_block(file: bytes, export: bytes) -> bool:
 KNOWN_FAULTS = [
     KnownFault(
         WRONG_SUCCESS,
-        RESUMERS,
+        "a script that resumes with paramiko or JSch",
         MODES,
+        "Another file has the name. The job adds its own tail or nothing, with the requests of a correct append.",
+        SAME,
+        script_resumes_other_file,
+    ),
+    KnownFault(
+        HALF_FILE,
+        "a script that resumes with paramiko or JSch",
+        MODES,
+        "A collector takes the file that such a job has joined.",
+        SAME,
+        script_has_joined_files,
+    ),
+    KnownFault(
+        WRONG_SUCCESS,
+        "curl and asyncssh without a temporary name, a paramiko script that closes no file",
+        ["whole", "resumable"],
+        "The connection or the node is lost after the last byte. The client does not notice that nothing is stored.",
+        "stores the file",
+        loses_close,
+    ),
+    KnownFault(
+        WRONG_SUCCESS,
+        "a paramiko script that closes neither its file nor its SFTP client",
+        ["whole", "resumable"],
+        "The script ends its connection as a killed one does, and nothing is stored.",
+        "stores the file",
+        abandons_file,
+    ),
+    KnownFault(
+        WRONG_SUCCESS,
+        "`curl -C -`, lftp's `put -c`",
+        CHOSEN_MODES,
         "Another file has the name. The job adds its own tail, or sends nothing.",
         SAME,
         resumes_other_file,
     ),
     KnownFault(
+        HALF_FILE,
+        "all that resume",
+        CHOSEN_MODES,
+        "A collector takes a file that a resume has joined to another one.",
+        SAME,
+        resumes_other_file,
+    ),
+    KnownFault(
         WRONG_SUCCESS,
-        RESUMERS,
+        "all that resume",
         ["resumable"],
         "The job has a new export, and resumes the interrupted upload of an earlier one.",
         "right if a collector has taken the incomplete file, else the same",
@@ -118,27 +148,19 @@ KNOWN_FAULTS = [
     ),
     KnownFault(
         WRONG_SUCCESS,
-        "a job that resumes from its own count of bytes",
-        ["whole", "resumable"],
-        "The upload of a new file was interrupted in its first second. Zeros stand for the first bytes.",
-        "stores the file",
-        resumes_unnoted_upload,
+        "lftp",
+        CHOSEN_MODES,
+        "After a lost connection or node, lftp sometimes sends a later part of the file in place of an earlier one.",
+        SAME,
+        sends_stale_buffer,
     ),
     KnownFault(
-        WRONG_SUCCESS,
-        "a paramiko script that closes no file",
-        ["whole", "resumable"],
-        "The script logs out, and nothing is stored.",
-        "stores the file",
-        never_closes,
-    ),
-    KnownFault(
-        WRONG_SUCCESS,
-        "curl and asyncssh without a temporary name",
-        ["whole", "resumable"],
-        "The connection or the node is lost after the last byte, and the client ignores its failed CLOSE.",
-        "stores the file",
-        loses_close,
+        HALF_FILE,
+        "lftp",
+        CHOSEN_MODES,
+        "A collector takes a file in which lftp has misplaced a part.",
+        SAME,
+        sends_stale_buffer,
     ),
     KnownFault(
         WRONG_SUCCESS,
@@ -149,38 +171,6 @@ KNOWN_FAULTS = [
         overlaps,
     ),
     KnownFault(
-        WRONG_SUCCESS,
-        "all, without a temporary name",
-        ["direct"],
-        "A collector removes the open file, and the later bytes are lost.",
-        SAME,
-        is_collected_while_open,
-    ),
-    KnownFault(
-        WRONG_SUCCESS,
-        "`curl -a`, an appending paramiko script",
-        MODES,
-        "A collector removes the stored file during the append.",
-        SAME,
-        appends_to_collected_file,
-    ),
-    KnownFault(
-        WRONG_SUCCESS,
-        "lftp",
-        MODES,
-        "After a lost connection or node, lftp sometimes sends a later part of the file in place of an earlier one.",
-        SAME,
-        sends_stale_buffer,
-    ),
-    KnownFault(
-        HALF_FILE,
-        "lftp",
-        MODES,
-        "A collector takes a file in which lftp has misplaced a part.",
-        SAME,
-        sends_stale_buffer,
-    ),
-    KnownFault(
         HALF_FILE,
         "all, without a temporary name",
         ["direct"],
@@ -188,28 +178,17 @@ KNOWN_FAULTS = [
         SAME,
         is_disturbed,
     ),
-    KnownFault(
-        HALF_FILE,
-        "curl, lftp and paramiko",
-        MODES,
-        "The job appends to a stored file or resumes one, and so writes in place.",
-        SAME,
-        extends_stored_file,
-    ),
-    KnownFault(
-        HALF_FILE,
-        "lftp without a temporary name",
-        MODES,
-        "After a lost connection or node, lftp itself closes an incomplete file. "
-        "On Swift or Ceph it cannot add the rest, and fails.",
-        "lets it add the rest",
-        cannot_finish_fragment,
-    ),
 ]
+
+
+def is_sshds_own(outcome: Outcome, kind: str, run: Run) -> bool:
+    """sshd acknowledges the writes into a file that a collector has removed. A node refuses them in every mode."""
+    scenario = outcome.scenario
+    is_removed = scenario.trouble == "collector" and run is outcome.runs[0] and scenario.job.task != "temporary"
+    return outcome.mode == "sshd" and kind == WRONG_SUCCESS and is_removed
 
 
 def explanations(outcome: Outcome) -> list[KnownFault | None]:
     """Returns the first entry that covers each fault, or None."""
-    return [
-        next((known for known in KNOWN_FAULTS if known.covers(outcome, *fault)), None) for fault in outcome.faults()
-    ]
+    faults = [fault for fault in outcome.faults() if not is_sshds_own(outcome, *fault)]
+    return [next((known for known in KNOWN_FAULTS if known.covers(outcome, *fault)), None) for fault in faults]

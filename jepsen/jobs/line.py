@@ -36,6 +36,8 @@ class Line:
         self.held: list[socket.socket] = []
         self.silent: list[socket.socket] = []
         self.slow_until = 0.0
+        # The port from which each connection reaches the server, by the server's end.
+        self.source_ports: dict[socket.socket, int] = {}
 
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
@@ -47,6 +49,7 @@ class Line:
             client, _ = self.listener.accept()
             server = socket.create_connection(("127.0.0.1", self.server_port))
             self.sockets += [client, server]
+            self.source_ports[server] = server.getsockname()[1]
             in_background(self.forward, client, server)
             in_background(self.forward, server, client)
 
@@ -69,6 +72,10 @@ class Line:
         finally:
             if source not in self.silent:
                 hang_up(source, sink)
+
+    def audible_ports(self) -> set[int]:
+        """Returns the source ports of the connections whose end the server will notice."""
+        return {port for end, port in self.source_ports.items() if end not in self.silent}
 
     def release(self) -> None:
         self.is_released.set()

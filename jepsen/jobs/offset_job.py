@@ -15,6 +15,8 @@ export = Path(os.environ["EXPORT"]).read_bytes()
 progress = Path.home() / "progress"
 
 transport = paramiko.Transport(("127.0.0.1", int(os.environ["PORT"])))
+# A node would answer a failed CLOSE of paramiko's banner by ending the channel.
+transport.local_version = "SSH-2.0-offsets"
 transport.connect(username=os.environ["LOGIN"], pkey=paramiko.PKey.from_path(os.environ["KEY"]))
 sftp = transport.open_sftp_client()
 

@@ -18,7 +18,7 @@ class Run:
     has_met_file: bool
     code: int
     output: str
-    # What a reader got after the run, and the files that the collector had taken until then.
+    # What a reader got after the run, and the files that the collector had removed until then.
     files: list[bytes]
     # The export of a run that overlapped with this one, and so may have replaced its file.
     rival: bytes | None = None
@@ -31,7 +31,10 @@ class Outcome:
     # The old file and the exports.
     contents: list[bytes] = field(default_factory=list)
     runs: list[Run] = field(default_factory=list)
+    # The collector's downloads.
     taken: list[bytes] = field(default_factory=list)
+    # Those whose `rm` has succeeded. The collector drops the others, so their bytes must stay on the server.
+    removed: list[bytes] = field(default_factory=list)
 
     def faults(self) -> list[tuple[str, Run]]:
         """Returns each fault with its run. The collector comes only before the next run."""
@@ -56,7 +59,7 @@ class Outcome:
     def __str__(self) -> str:
         lines = [
             f"{self.mode}: {[kind for kind, _ in self.faults()]} in {self.scenario}",
-            f"  taken: {list(map(show, self.taken))}",
+            f"  taken: {list(map(show, self.taken))}, removed: {list(map(show, self.removed))}",
         ]
         for run in self.runs:
             lines.append(

@@ -31,10 +31,11 @@ match task:
             offset = 0
         with sftp.open(target, "a" if offset else "w") as file:
             file.write(export.read_bytes()[offset:])
-    case "unclosed":
+    case "unclosed" | "abandoned":
         file = sftp.open(target, "w")
         file.write(export.read_bytes())
         file.flush()
 
-sftp.close()
+if task != "abandoned":
+    sftp.close()
 transport.close()

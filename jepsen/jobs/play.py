@@ -1,5 +1,6 @@
 """Runs scenarios with real programs, many at once, and records what happens. It checks nothing."""
 
+# mypy: disable-error-code="import-not-found, import-untyped"
 import contextlib
 import os
 import subprocess
@@ -17,6 +18,7 @@ from outcome import Outcome, Run, content_of
 from programs import NAME
 from scenarios import SIZES, Scenario
 from sites import Site
+from support.processes import soon
 
 # An account keeps only 16 parts.
 THREADS = 16
@@ -25,6 +27,8 @@ PAUSE_SECONDS = 2
 # A Tahoe-LAFS gateway ends a request after 60 silent seconds.
 SLOW_SECONDS = 75
 RUN_SECONDS = 90
+# The reasons for which a node may refuse the collector's `rm`.
+REFUSALS = ["has changed since this session downloaded it", "being written"]
 
 
 def play_all(site: Site, scenarios: list[Scenario], threads: int = THREADS) -> list[Outcome]:
@@ -109,6 +113,8 @@ class Play:
                 self.line.cut()
             case "collector":
                 self.collect()
+            case "late removal":
+                self.download()
             case "slow":
                 self.line.slow_until = time.monotonic() + SLOW_SECONDS
             case "overlap":
@@ -118,6 +124,9 @@ class Play:
                     running[1].process.wait(2 * PAUSE_SECONDS)
 
         self.line.release()
+        if self.scenario.trouble == "late removal":
+            self.await_end(running)
+            self.remove_download()
         self.finish(running)
 
     def next_run(self) -> None:
@@ -145,11 +154,18 @@ class Play:
             process = subprocess.Popen(words, env=values, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         return Started(export, has_met_file, process)
 
-    def finish(self, running: list[Started]) -> None:
+    def await_end(self, running: list[Started]) -> None:
         for one in running:
             one.process.wait()
 
-        files = self.outcome.taken + self.read()
+        # These scripts wait for no answer at their logout, so the server may still be storing their files.
+        if self.scenario.job.task in ["unclosed", "abandoned"]:
+            soon(lambda: self.line.audible_ports().isdisjoint(self.site.session_ports()))
+
+    def finish(self, running: list[Started]) -> None:
+        self.await_end(running)
+
+        files = self.outcome.removed + self.read()
         for one in running:
             rival = next((other.export.read_bytes() for other in running if other is not one), None)
             output = one.export.with_suffix(".log").read_text()
@@ -164,6 +180,20 @@ class Play:
 
     def collect(self) -> None:
         """Takes the file as a back office does, which leaves temporary names alone."""
-        for file in self.read():
-            self.outcome.taken.append(file)
+        if self.download():
+            self.remove_download()
+
+    def download(self) -> bool:
+        files = self.read()
+        self.outcome.taken += files
+        return bool(files)
+
+    def remove_download(self) -> None:
+        """A refusal tells the collector that its download does not count. Its next run would fetch the file again."""
+        try:
             self.reader.remove(self.target)
+        except OSError as error:
+            if not any(reason in str(error) for reason in REFUSALS):
+                raise
+        else:
+            self.outcome.removed.append(self.outcome.taken[-1])

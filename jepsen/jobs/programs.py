@@ -90,6 +90,7 @@ RARE_JOBS = {
     str(job): job
     for job in [
         *map(by_offsets, ["append", "resume", "put"]),
+        paramiko("abandoned"),
         on_shared_connection("multiplexed", ""),
         # Small requests, one at a time, let an overlapping job finish first.
         on_shared_connection("slow multiplexed", "-R 1 -B 1024"),

@@ -15,6 +15,7 @@ class Scenario:
     # The size of the file that has the name at the start: a key of SIZES, or empty.
     old_file: str = ""
     # What happens during the first run: `break`, `silence`, `death`, `overlap`, `collector`, `slow`, or nothing.
+    # A `late removal` is a collector that downloads the old file during the run, and removes it after the run.
     trouble: str = ""
     # When it happens: `early` within the first second, `late` after it, or at the `close` after the last byte.
     moment: str = "late"

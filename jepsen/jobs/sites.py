@@ -20,6 +20,7 @@ from support.processes import Processes, free_port, soon
 from support.servers import ok
 
 DYING_NODE = 1
+DEFAULT_MODE = "whole"
 
 
 @dataclass
@@ -36,6 +37,8 @@ class Site:
     dying_port: int
     kill: Callable[[], None]
     log_in_reader: Callable[[], Any]
+    # Returns the client's port of each session that may still store a file.
+    session_ports: Callable[[], set[int]]
 
 
 def start_balancer(owner: Any, config: str, ports: list[int], health_ports: list[str]) -> int:
@@ -83,7 +86,10 @@ class Nodes(Cluster):
         home = (
             {"filesystem": store.filesystem(place, store.url)} if store.url else {"home_dir": f"{store.folder}/{place}"}
         )
-        partner = self.record(filters={"upload_mode": mode}, **home)
+        partner = self.record(**home)
+        # The default mode is left unset, so that the tests run what an operator gets without a choice.
+        if mode != DEFAULT_MODE:
+            partner["filters"] = {"upload_mode": mode}
         if proxy_url:
             partner["filesystem"] = store.filesystem(place, proxy_url)
         reader = self.record(**home)
@@ -99,7 +105,12 @@ class Nodes(Cluster):
             dying_port=self.ports[DYING_NODE],
             kill=lambda: self.restart(DYING_NODE),
             log_in_reader=lambda: self.client(reader["username"]),
+            session_ports=self.session_ports,
         )
+
+    def session_ports(self) -> set[int]:
+        sessions = ok(self.rest("GET", "connections")).json()
+        return {int(session["remote_address"].rpartition(":")[2]) for session in sessions}
 
 
 class Sshd(Processes):
@@ -141,6 +152,8 @@ class Sshd(Processes):
             dying_port=self.ports["dying"],
             kill=lambda: kill_descendants(self.running["dying"].pid),
             log_in_reader=lambda: Client.log_in(self.ports["lasting"], login, pkey=paramiko.PKey.from_path(self.key)),
+            # sshd has stored each byte before it answers the WRITE.
+            session_ports=set,
         )
 
 

@@ -6,15 +6,17 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from exceptions import KNOWN_FAULTS, MODES, explanations, has_one_later_block
+from exceptions import CHOSEN_MODES, KNOWN_FAULTS, MODES, explanations, has_one_later_block
 from outcome import HALF_FILE, WRONG_SUCCESS, content_of
 from play import THREADS, play_all
 from programs import JOBS
 from scenarios import Scenario, scenario_of
+from sites import DEFAULT_MODE
 from support.proxy import Proxy, unreliably
 
 FIRST_SEED = int(os.environ.get("FLOTILLA_SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FLOTILLA_SEEDS", len(JOBS))))
+STORAGES = ["folder", "encrypted", "s3"]
 STORES = ["s3", "like_aws", "minio", "ceph_s3", "azure", "swift", "ceph_swift", "tahoe"]
 
 
@@ -46,10 +48,15 @@ def assert_only_known_faults(label, site, seeds, threads=THREADS):
 def behind_faults(cluster, store):
     proxy = Proxy(store.url)
     proxy.usual = unreliably
-    return cluster.site("whole", store, proxy.url)
+    return cluster.site(DEFAULT_MODE, store, proxy.url)
 
 
-@pytest.mark.parametrize("mode", [*MODES, "sshd"])
+@pytest.mark.parametrize("storage", STORAGES)
+def test_seeded_jobs_in_the_default_mode_have_only_the_known_faults(site_for, storage):
+    assert_only_known_faults(f"default, {storage}", site_for(DEFAULT_MODE, storage), SEEDS)
+
+
+@pytest.mark.parametrize("mode", [*CHOSEN_MODES, "sshd"])
 def test_seeded_jobs_have_only_the_known_faults(site_for, mode):
     assert_only_known_faults(mode, site_for(mode), SEEDS)
 
@@ -67,7 +74,7 @@ def test_a_store_with_passing_faults_adds_none(request, cluster, name):
 def test_a_slow_client_loses_nothing_on_any_store(request, cluster, aside):
     sites = [behind_faults(cluster, request.getfixturevalue(name)) for name in STORES if name != "tahoe"]
     # The proxy waits for a whole body, and so would hide the gateway's timeout.
-    sites.append(cluster.site("whole", request.getfixturevalue("tahoe")))
+    sites.append(cluster.site(DEFAULT_MODE, request.getfixturevalue("tahoe")))
     slow = Scenario("curl put", trouble="slow", export_bytes=17 << 20)
 
     plays = [aside(play_all, site, [slow]) for site in sites]
@@ -75,20 +82,39 @@ def test_a_slow_client_loses_nothing_on_any_store(request, cluster, aside):
     assert_none(one for play in plays for one in play.result() if one.faults() or one.runs[0].code != 0)
 
 
-def test_whole_joins_no_new_export_to_an_interrupted_one(site_for):
+def test_the_default_mode_joins_no_new_export_to_an_interrupted_one(site_for):
     scenarios = [
         Scenario(name, trouble="break", is_emptied=True, new_export=size)
         for name in ["curl resume", "paramiko resume"]
         for size in ["shorter", "longer"]
     ]
 
-    assert_stored(play_all(site_for("whole"), scenarios))
+    assert_stored(play_all(site_for(DEFAULT_MODE), scenarios))
 
 
-def test_direct_stores_a_file_that_is_never_closed(site_for):
-    assert_stored(
-        play_all(site_for("direct"), [Scenario("paramiko unclosed", old_file=size) for size in ["", "equal"]])
-    )
+@pytest.mark.parametrize("storage", STORAGES)
+def test_a_collector_removes_no_bytes_that_it_has_not_got(site_for, storage):
+    scenarios = [
+        Scenario(name, old_file="equal", trouble=trouble, moment="early")
+        for name in ["sftp put", "sftp temporary", "curl append"]
+        for trouble in ["collector", "late removal"]
+    ]
+
+    assert_stored(play_all(site_for(DEFAULT_MODE, storage), scenarios))
+
+
+@pytest.mark.parametrize(("mode", "name"), [(DEFAULT_MODE, "paramiko unclosed"), ("direct", "paramiko abandoned")])
+def test_a_file_that_is_never_closed_is_stored(site_for, mode, name):
+    scenarios = [Scenario(name, old_file=size) for size in ["", "equal"]]
+
+    assert_stored(play_all(site_for(mode), scenarios))
+
+
+def test_a_script_that_leaves_like_a_killed_one_keeps_the_old_file(site_for):
+    (outcome,) = play_all(site_for(DEFAULT_MODE), [Scenario("paramiko abandoned", old_file="equal")])
+
+    assert outcome.runs[0].files == outcome.contents[:1]
+    assert None not in explanations(outcome)
 
 
 def test_a_retry_after_a_silent_loss_stores_its_file_or_fails(site_for):
@@ -105,28 +131,26 @@ def test_a_retry_after_a_silent_loss_stores_its_file_or_fails(site_for):
     assert_stored(one for one in outcomes if one.scenario.name == "sftp reput")
 
 
-@pytest.mark.parametrize("storage", ["encrypted", "s3"])
-def test_overlapping_appends_lose_no_record(request, cluster, storage):
-    store = cluster.vault if storage == "encrypted" else request.getfixturevalue(storage)
+@pytest.mark.parametrize("storage", STORAGES)
+def test_overlapping_appends_lose_no_record(site_for, storage):
     scenarios = [
         Scenario(name, old_file=size, trouble="overlap", moment="close")
         for name in ["curl append", "paramiko append"]
         for size in ["", "shorter"]
     ]
 
-    assert_stored(play_all(cluster.site("whole", store), scenarios))
+    assert_stored(play_all(site_for(DEFAULT_MODE, storage), scenarios))
 
 
-@pytest.mark.parametrize("storage", ["encrypted", "s3"])
-def test_an_append_at_an_offset_costs_no_other_append_its_record(request, cluster, storage):
-    store = cluster.vault if storage == "encrypted" else request.getfixturevalue(storage)
+@pytest.mark.parametrize("storage", STORAGES)
+def test_an_append_at_an_offset_costs_no_other_append_its_record(site_for, storage):
     scenarios = [
         Scenario(name, old_file=size, trouble="overlap", moment="close", rival_name=rival_name)
         for name, rival_name in itertools.product(["paramiko append", "offsets append"], repeat=2)
         for size in ["", "shorter"]
     ]
 
-    outcomes = play_all(cluster.site("whole", store), scenarios)
+    outcomes = play_all(site_for(DEFAULT_MODE, storage), scenarios)
 
     assert_none(one for one in outcomes if one.faults() or all(run.code != 0 for run in one.runs))
 
@@ -144,7 +168,7 @@ def test_jobs_without_trunc_store_no_zeros_and_can_send_again(site_for, mode):
     assert_none(one for one in outcomes if None in explanations(one) or is_stuck(one))
 
 
-@pytest.mark.parametrize("mode", ["whole", "resumable"])
+@pytest.mark.parametrize("mode", [DEFAULT_MODE, "resumable"])
 def test_jobs_on_one_connection_mix_no_files(site_for, mode):
     scenarios = [
         Scenario("slow multiplexed put", old_file=size, trouble="overlap", rival_name="multiplexed put")
