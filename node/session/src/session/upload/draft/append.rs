@@ -38,8 +38,10 @@ impl Upload {
 
     /// Returns the number of bytes that the client sees before those of the draft.
     pub(super) fn base_length(&self) -> u64 {
-        let base = *self.base.lock();
-        base.filter(|_| !self.unstaged.is_cancelled()).map_or(0, |base| base.length)
+        if self.unstaged.is_cancelled() {
+            return 0;
+        }
+        self.base.lock().map_or(0, |base| base.length)
     }
 
     pub(super) fn needs_base(&self) -> bool {
