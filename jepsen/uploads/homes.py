@@ -29,6 +29,10 @@ class Home:
         if case.storage == "mount":
             self.create("folders", self.place, {"name": self.place, "mapped_path": str(self.folder)} | quota)
 
+        filters: dict[str, Any] = {"portal": ["files"]}
+        if case.is_resumable:
+            filters["upload_mode"] = "resumable"
+
         for user in sorted({user_of(step.session) for step in case.steps}):
             if case.storage == "mount":
                 mount = {"name": self.place, "virtual_path": self.root}
@@ -38,7 +42,7 @@ class Home:
             else:
                 record = cluster.record(home_dir=str(self.folder), **quota)
             self.users[user] = record["username"]
-            self.create("users", record["username"], record | {"filters": {"portal": ["files"]}})
+            self.create("users", record["username"], record | {"filters": filters})
 
     def create(self, kind: str, name: str, record: dict[str, Any]) -> None:
         ok(self.cluster.rest("POST", kind, record))

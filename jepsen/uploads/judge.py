@@ -1,11 +1,12 @@
-"""Checks a run against the three statements. It passes if one of the mirror's orders explains every event."""
+"""Checks a run. It passes if no byte is lost, and one of the mirror's orders explains every event."""
 
 from dataclasses import dataclass
 
-from mirror import QUESTIONS, Mirror
+from losses import Losses
+from mirror import Mirror
 from reference import Reference
-from steps import Case, Event, show
-from waivers import waiver_for
+from steps import QUESTIONS, Case, Event, show
+from waivers import is_refused_resume, waiver_for
 
 
 @dataclass(frozen=True)
@@ -53,12 +54,35 @@ class Choices:
 
 
 def judge(case: Case, events: list[Event], reference: Reference, scratch: Reference) -> Violation | None:
-    """Returns the violation of the order that explains most events."""
+    """Returns a loss, or else the violation of the order that explains most events."""
+    if violation := first_loss(case, events) or first_change_after_failure(events):
+        return violation
+
     choices, violations = Choices(), []
     while violation := first_violation(events, Mirror(case, reference, scratch, choices.choose)):
         violations.append(violation)
         if not choices.advance():
             return max(violations, key=lambda one: len(one.events))
+    return None
+
+
+def first_loss(case: Case, events: list[Event]) -> Violation | None:
+    losses = Losses(case)
+    for count, event in enumerate(events, 1):
+        if write := losses.apply(event):
+            return Violation("no loss", events[:count], f"a file with {show(write.letter * write.size)}, or a refusal")
+    return None
+
+
+def first_change_after_failure(events: list[Event]) -> Violation | None:
+    """A write or a size after a refused write would leave zeros in the place of the refused bytes."""
+    failed = set()
+    for count, event in enumerate(events, 1):
+        step = event.step
+        if event.answer.ok and step.handle in failed and step.verb in ["write", "ftruncate"]:
+            return Violation("success (a change follows a refused write)", events[:count], "a refusal")
+        if not event.answer.ok and step.verb == "write":
+            failed.add(step.handle)
     return None
 
 
@@ -70,6 +94,8 @@ def first_violation(events: list[Event], mirror: Mirror) -> Violation | None:
         is_waived = not (is_calm and step.handle) and waiver_for(event, mirror)
         if joins_versions(event, mirror):
             return Violation("success (two versions are joined)", run, "a refusal")
+        if event.answer.ok and is_refused_resume(step, mirror):
+            return Violation("success (the default mode resumes)", run, "a refusal")
 
         before = mirror.stored
         expected = mirror.apply(event)

@@ -9,11 +9,9 @@ from dataclasses import replace
 from pathlib import PurePath
 
 from reference import Reference, read_tree
-from steps import Answer, Case, Event, Step, Tree, is_ftp, size_of, user_of
+from steps import QUESTIONS, RENAMES, Answer, Case, Event, Step, Tree, is_ftp, size_of, user_of
 from upload import Upload
 
-QUESTIONS = ["read", "fstat", "stat", "lstat", "list", "get"]
-RENAMES = ["rename", "posix-rename"]
 # sftp-server ends at a request of more than 256 KiB.
 MAX_WRITE_BYTES = 128 << 10
 
@@ -32,6 +30,11 @@ class Mirror:
         # The last size that each session got for each name, and those sizes that another session has outdated.
         self.sizes: dict[tuple[str, str], int] = {}
         self.outdated: set[tuple[str, str]] = set()
+        # The name and the size of each session's last STAT, until the session uses or changes that name.
+        self.last_stats: dict[str, tuple[str, int]] = {}
+        # Each session and name with a download, and each user and name whose present version that user has got.
+        self.fetched: set[tuple[str, str]] = set()
+        self.current: set[tuple[str, str]] = set()
         # Those sizes that were an unfinished upload's, until the session acts on them.
         self.promised: dict[tuple[str, str], int] = {}
         # Each user and name with a cut upload that the cluster is known to remember.
@@ -51,7 +54,8 @@ class Mirror:
         return [one for one in dict.fromkeys(self.uploads.values()) if one.name.startswith(folder + "/")]
 
     def held_by(self, session: str, name: str) -> list[Upload]:
-        return [one for one in self.at(name) if one.session == session and one.state == "open" and one.held]
+        """Returns the session's open drafts, newest first."""
+        return [one for one in reversed(self.at(name)) if one.session == session and one.state == "open" and one.held]
 
     def own_draft(self, session: str, name: str) -> Upload | None:
         return next((one for one in self.held_by(session, name) if not one.may_become_edit), None)
@@ -72,6 +76,10 @@ class Mirror:
     def is_stored(self, name: str) -> bool:
         return isinstance(self.stored.get(name), bytes)
 
+    def told_size(self, step: Step) -> int | None:
+        name, size = self.last_stats.get(step.session, ("", 0))
+        return size if name == step.name else None
+
     def apply(self, event: Event) -> Answer:
         """Returns the reference's answer. A request that the node has refused changes no file."""
         step = event.step
@@ -79,13 +87,9 @@ class Mirror:
         if step.flags == "read" or step.handle in self.downloads:
             return self.download(event)
 
-        for path in [name, step.target]:
-            for overlay in self.held_by(step.session, path):
-                is_touched = step.name or (overlay.has_changes and step.handle not in overlay.handles)
-                if overlay.may_become_edit and is_touched and not self.may():
-                    for other in self.at(path):
-                        other.is_overtaken |= other is not overlay and overlay.has_changes
-                    self.publish(overlay)
+        if step.verb not in ["stat", "lstat"]:
+            self.settle(step, name)
+            self.settle(step, step.target)
         actor = self.own_draft(step.session, name) if step.verb in [*RENAMES, "truncate"] else None
         is_edit = step.handle in self.uploads and not self.uploads[step.handle].held
 
@@ -100,6 +104,8 @@ class Mirror:
 
         changed = self.note_changes(event, name)
         self.note_sizes(event, name, answer, changed)
+        self.note_last_stat(event)
+        self.note_downloads(event, name, changed)
         self.end_notes(event, name)
         rival = self.uploads.get(step.handle)
         for upload in self.uploads.values():
@@ -112,6 +118,14 @@ class Mirror:
                 upload.has_other_rival |= not (rival and rival.is_append and rival.opening.name == upload.name)
         return answer
 
+    def settle(self, step: Step, name: str) -> None:
+        """Stores the overlays and appends that another request of their session meets."""
+        for upload in self.held_by(step.session, name):
+            if upload.may_become_edit and step.handle not in upload.handles and not self.may():
+                for other in self.at(name):
+                    other.is_overtaken |= other is not upload
+                self.publish(upload)
+
     def download(self, event: Event) -> Answer:
         step, answer = event.step, self.reference.send(event.step)
         if step.verb == "close":
@@ -119,6 +133,7 @@ class Mirror:
         if step.verb == "open":
             self.readers.add(step.session)
             if event.answer.ok:
+                self.fetched.add((step.session, step.name))
                 self.reading[step.session, self.name_of(step)] = step.handle
             self.downloads[step.handle] = [self.reference.send(replace(step, verb="read"))]
             return answer if event.answer.ok else self.downloads[step.handle][0]
@@ -153,6 +168,31 @@ class Mirror:
         elif step.verb not in QUESTIONS:
             self.outdated |= {key for key in self.sizes if key[0] != step.session and key[1] in {name, *changed}}
 
+    def note_last_stat(self, event: Event) -> None:
+        step = event.step
+        if step.verb == "stat":
+            self.last_stats[step.session] = (step.name, self.sizes[step.session, self.name_of(step)])
+            return
+
+        names = [step.name, step.target]
+        if step.verb == "close":
+            names = [self.uploads[step.handle].name]
+        is_use = event.answer.ok and step.verb in ["open", "close", "truncate", "remove", *RENAMES]
+        if is_use and self.last_stats.get(step.session, ("",))[0] in names:
+            self.last_stats.pop(step.session, None)
+
+    def note_downloads(self, event: Event, name: str, changed: set[str]) -> None:
+        step = event.step
+        if step.verb not in QUESTIONS:
+            self.current = {key for key in self.current if key[1] not in {name, *changed}}
+        if not event.answer.ok:
+            return
+
+        if step.verb in ["get", "read"]:
+            self.fetched |= {(step.session, name), (step.session, step.name)}
+        if step.verb == "get" and not self.held_by(step.session, name):
+            self.current.add((user_of(step.session), name))
+
     def end_notes(self, event: Event, name: str) -> None:
         """Any change by a user may end its note. An OPEN that can only go on from the stored file does not."""
         step = event.step
@@ -167,7 +207,10 @@ class Mirror:
         if not event.answer.ok:
             return self.trial(draft or self.last_cut(step.session, name), event.step)
 
-        if draft and not ("symlink" in self.stored.values() and self.may()):
+        if draft and "trunc" in step.flags:
+            # A second save begins its own draft. The file exists for its client, who may have left out CREAT.
+            step = replace(step, flags=step.flags + ",creat")
+        elif draft and not ((draft.is_overtaken or "symlink" in self.stored.values()) and self.may()):
             answer = self.trial(draft, step)
             self.uploads[step.handle] = draft
             draft.held.append(step)
@@ -177,26 +220,27 @@ class Mirror:
         upload = Upload(step, name, self.is_stored(name), handles={step.handle})
         upload.began_empty = self.stored.get(name) == b""
         upload.old_content = self.stored.get(name)
+        upload.told_size = self.told_size(event.step)
         if not upload.has("trunc") and not upload.has("excl"):
             upload.promised_size = self.promised.get((step.session, name))
             upload.follows_noted_cut = (upload.user, name) in self.noted
             self.choose_beginning(upload)
         self.uploads[step.handle] = upload
 
-        if upload.began_as_edit and not self.case.has_versions:
-            if upload.is_overlay:
-                upload.held, upload.opened_early = [step], True
+        if upload.began_as_edit and not self.case.has_versions and not is_ftp(step.session):
+            upload.opened_early = True
+            upload.path = name
             return self.reference.send(event.step)
 
-        if upload.has("excl") and self.may():
-            upload.held = [replace(step, flags=step.flags.replace(",excl", "").replace(",trunc", ""))]
+        if upload.has("excl"):
+            upload.held = [upload.reopening]
             self.imply_folder(event, name)
             return self.reference.send(event.step)
 
         # TRUNC needs no CREAT where a part stands for the file.
         parts = [one for one in self.unfinished(step.session, name) if one.kept_sizes and not one.is_superseded]
         found = parts[-1] if parts and upload.has("trunc") and not upload.has("creat") else upload
-        answer = self.trial(found, event.step, make_folder=self.case.storage == "s3")
+        answer = self.trial(draft or found, event.step, make_folder=self.case.storage == "s3")
         upload.held = [step]
         return answer
 
@@ -229,17 +273,24 @@ class Mirror:
 
     def on_handle(self, event: Event, upload: Upload) -> Answer:
         step = event.step
+        if event.answer.ok and upload.opened_early and not upload.has_begun and step.verb in ["write", "ftruncate"]:
+            self.begin_draft(step, upload)
+        keeps_size = upload.appends and step.verb == "ftruncate" and step.size == upload.appended_size
         upload.record(step)
+        if upload.appends and upload.is_sequential and step.verb == "write":
+            step = replace(step, flags="append")
 
         if not event.answer.ok:
             if step.verb in ["write", "close"] or (step.verb in ["ftruncate", "fsync"] and self.may()):
-                self.abandon(upload, event)
                 upload.state = "failed"
             return Answer()
         if not upload.name:
             return event.answer
         if upload.state == "failed" and upload.held and step.verb == "close":
             return Answer(False, reason="the upload has failed")
+
+        if upload.held and keeps_size:
+            return Answer()
 
         # A version without changes need not bring a removed file back.
         if step.verb == "close" and upload.held and upload.began_as_edit and upload.is_unchanged and self.may():
@@ -259,27 +310,41 @@ class Mirror:
         upload.held.append(step)
         return Answer()
 
+    def begin_draft(self, step: Step, upload: Upload) -> None:
+        """Holds an append or an overlay from its first change. Any other handle on a stored file is an edit."""
+        start = step.offset if step.verb == "write" else step.size
+        if upload.has("excl"):
+            appends = upload.has("append")
+            overlays = start == 0
+        elif upload.has("read"):
+            return
+        else:
+            appends = upload.has("append") or (start > 0 and start == upload.told_size)
+            overlays = start == 0 and upload.has("creat")
+        if not (appends or overlays) or not upload.path:
+            return
+
+        # Only a plain append can do without the file that it has opened.
+        may_lack_file = upload.is_overtaken and (upload.has("excl") or not appends)
+        if (may_lack_file or self.is_open_twice(upload)) and self.may():
+            return
+
+        upload.name = upload.path
+        upload.held = [upload.reopening]
+        upload.appends = appends
+        if appends and not upload.has("append"):
+            upload.start = upload.end = start
+
     def is_published_by(self, step: Step, upload: Upload) -> bool:
-        if step.verb == "fsync" and upload.opened_early and not upload.has_changes:
-            return self.may()
         if step.verb == "close" or (step.verb == "fsync" and not self.case.has_versions):
             return True
-
-        # An overlay turns out to be an edit.
-        is_edit = upload.may_become_edit and not (upload.is_overlay and upload.is_sequential)
-        is_edit |= upload.opened_early and self.stored.get(upload.opening.name) is None
-        is_edit |= upload.opened_early and not upload.has_changes and self.is_open_twice(upload)
-        is_edit |= upload.may_become_edit and self.may_lack_room(step, upload)
-        is_edit |= upload.began_empty and upload.opened_early and not upload.has_changes
-        return is_edit and step.verb in ["write", "ftruncate"] and not self.may()
-
-    def may_lack_room(self, step: Step, upload: Upload) -> bool:
-        """Whether the quota may allow only an edit. The old file lends no room after a crash, with a link, or twice."""
-        old = self.stored.get(upload.name)
-        if not self.case.quota_bytes or not isinstance(old, bytes) or step.offset + step.size > len(old):
+        if not upload.may_become_edit or step.verb not in ["write", "ftruncate"]:
             return False
-        is_lent = any(one is not upload and one.replaces and one.held and one.handles for one in self.at(upload.name))
-        return self.has_crashed or is_lent or self.reference.has_other_links(upload.name)
+
+        # An append or an overlay turns out to be an edit.
+        if upload.appends:
+            return step.verb == "ftruncate" or not (upload.has("append") or upload.is_sequential)
+        return not upload.is_sequential and not self.may()
 
     def is_open_twice(self, upload: Upload) -> bool:
         """Whether the session may have another handle on the file, under any name."""
@@ -287,18 +352,17 @@ class Mirror:
         return upload.session in self.readers or any(one.session == upload.session for one in others)
 
     def publish(self, upload: Upload) -> None:
-        if upload.opened_early and not self.may():
+        if upload.opened_early and not upload.appends and not self.may():
             for step in upload.held[1:]:
                 self.reference.send(step)
+        elif not self.case.has_versions and (upload.appends or (upload.is_append and not upload.is_whole)):
+            self.replay(upload, self.reference)
         else:
             if self.reference.has_other_links(upload.name) and not self.may():
                 self.reference.detach(upload.name)
             if self.stored.get(upload.name) == "symlink":
                 self.reference.send(Step("A", "remove", name=upload.name))
             self.replay(upload, self.reference)
-            for one in self.at(upload.name):
-                writes_in_place = not one.held or (one.began_empty and one.opened_early)
-                one.has_lost_file |= bool(one.handles) and writes_in_place and one is not upload
 
         upload.held = []
         if upload.continues:
@@ -352,6 +416,9 @@ class Mirror:
 
         if step.verb in QUESTIONS:
             draft = self.own_draft(step.session, step.name) or draft
+            # STAT also shows an overlay or an append, and leaves it a draft.
+            if step.verb in ["stat", "lstat"]:
+                draft = next(iter(self.held_by(step.session, step.name) + self.held_by(step.session, name)), None)
             if draft and draft.is_overtaken:
                 return event.answer
             return self.trial(draft, step) if draft else self.reference.send(step)
@@ -384,6 +451,10 @@ class Mirror:
             self.reference.detach(name)
 
         self.reference.send(step)
+        if step.verb in ["remove", *RENAMES]:
+            for upload in self.at(name):
+                if upload.session == step.session:
+                    upload.path = step.target
         if step.verb == "remove":
             if self.unfinished(step.session, name):
                 answer = Answer()
@@ -423,10 +494,7 @@ class Mirror:
 
     def follow_rename(self, name: str, target: str) -> None:
         for upload in self.at(name):
-            # Once the name is free again, a replaced file looks like a removed one, which still takes writes.
-            if upload.handles and upload.has_lost_file and self.may():
-                upload.name = ""
-            elif upload.handles and not upload.held:
+            if upload.handles and not upload.held:
                 upload.name = target
         for upload in self.below(name):
             upload.is_overtaken = upload.is_replaced = True
@@ -435,13 +503,19 @@ class Mirror:
                 upload.name = target + upload.name.removeprefix(name)
 
     def cut(self, event: Event) -> Answer:
-        self.has_crashed |= event.step.verb.endswith("kill")
+        if event.step.verb.endswith("kill"):
+            self.has_crashed = True
+            # Only a node's memory holds which versions a user has got.
+            self.current.clear()
+
         for upload in self.uploads.values():
             if upload.session not in event.step.cut_sessions() or not upload.handles:
                 continue
 
             upload.handles.clear()
-            self.abandon(upload, event)
+            # An append to a stored file leaves no note.
+            if upload.appends:
+                upload.held = []
             self.outdated |= {key for key in self.sizes if key[1] == upload.name}
             if upload.state == "open":
                 upload.state = "cut"
@@ -458,14 +532,8 @@ class Mirror:
 
         self.sizes = {key: size for key, size in self.sizes.items() if key[0] not in event.step.cut_sessions()}
         self.reading = {key: one for key, one in self.reading.items() if key[0] not in event.step.cut_sessions()}
+        self.fetched = {key for key in self.fetched if key[0] not in event.step.cut_sessions()}
+        self.last_stats = {key: one for key, one in self.last_stats.items() if key not in event.step.cut_sessions()}
         self.outdated &= set(self.sizes)
         self.promised = {key: size for key, size in self.promised.items() if key in self.sizes}
         return Answer()
-
-    def abandon(self, upload: Upload, event: Event) -> None:
-        """Ends an edit over FTP. It leaves as many of its bytes as have arrived."""
-        if transfer := self.reference.transfers.get(upload.opening.handle):
-            before, after = (len(tree.get(upload.name, b"")) for tree in [self.stored, event.stored])
-            if not (upload.is_overtaken and self.may()):
-                transfer.unsent = transfer.unsent[: max(after - before, 0)]
-            self.reference.release(upload.opening.handle)

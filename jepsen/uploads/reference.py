@@ -6,6 +6,7 @@ import os
 import shutil
 import socket
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 from ftp_wire import FtpWire
@@ -58,7 +59,6 @@ class Reference(contextlib.ExitStack):
         self.settings.write_text("\n".join(VSFTPD.split()) + "\n")
         self.idle: list[FtpWire] = []
         self.transfers: dict[str, FtpWire] = {}
-        self.append_offsets: dict[str, Answer] = {}
 
         line, served = socket.socketpair()
         with served:
@@ -68,34 +68,24 @@ class Reference(contextlib.ExitStack):
         self.sftp = SftpWire(line.sendall, self.enter_context(line.makefile("rb")).read, str(self.root))
 
     def send(self, step: Step) -> Answer:
+        """A write with the flag `append` goes to the file's end, whatever its offset and its handle's flags."""
         if step.verb == "open":
             self.release(step.handle)
+        if step.verb == "write" and step.flags == "append":
+            size = self.sftp.send(Step("A", "fstat", step.handle)).value
+            step = replace(step, offset=size if isinstance(size, int) else 0)
         if not is_ftp(step.session):
             return self.sftp.send(step)
         if step.verb in ["write", "close"] and step.handle not in self.transfers:
             return Answer(False, reason="no transfer is open")
 
         wire = self.transfers.pop(step.handle, None) or self.idle_ftp()
-        if step.verb == "close":
-            self.divert_overtaken_append(step.handle, wire)
-
         answer = wire.send(step)
-        if answer.ok and step.verb == "open" and "append" in step.flags:
-            self.sftp.send(step)
-            self.append_offsets[step.handle] = self.sftp.send(Step("A", "fstat", step.handle))
-
         if wire.data:
             self.transfers[step.handle] = wire
         else:
             self.idle.append(wire)
         return answer
-
-    def divert_overtaken_append(self, handle: str, wire: FtpWire) -> None:
-        """Lets OpenSSH write an APPE whose file has changed its size. vsftpd seeks once, and would overwrite bytes."""
-        offset = self.append_offsets.pop(handle, None)
-        if offset and offset != self.sftp.send(Step("A", "fstat", handle)):
-            self.sftp.send(Step("A", "write", handle, letter=wire.unsent, size=1))
-            wire.unsent = b""
 
     def idle_ftp(self) -> FtpWire:
         if self.idle:

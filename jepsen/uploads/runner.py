@@ -1,7 +1,6 @@
 """Runs sequences on real nodes, many at once, and records what happens. It checks nothing."""
 
 # mypy: disable-error-code="import-not-found, import-untyped"
-import itertools
 import socket
 import string
 import time
@@ -24,6 +23,8 @@ from support.servers import ok
 # A node keeps an upload that has run for a second. No verdict depends on whether it did.
 PAUSE_SECONDS = 1.4
 THREADS = 24
+# Each write of a run needs its own letter. The accented ones serve long runs.
+LETTERS = string.ascii_letters.encode() + bytes(range(0xC0, 0x100))
 
 
 def run_all(cluster: Any, bucket: Any, cases: list[Case]) -> list[list[Event]]:
@@ -39,7 +40,8 @@ def run_all(cluster: Any, bucket: Any, cases: list[Case]) -> list[list[Event]]:
 @dataclass
 class Handle:
     position: int
-    has_failed: bool = False
+    # The verbs that the client still sends after a refusal, or None before one.
+    last_verbs: list[str] | None = None
 
 
 class Session:
@@ -67,6 +69,8 @@ class Session:
         line = socket.create_connection(("127.0.0.1", cluster.ports[node]))
         line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         transport = paramiko.Transport(line)
+        # With paramiko's banner, a node would end the channel in place of refusing a CLOSE.
+        transport.local_version = "SSH-2.0-tests"
         transport.connect(username=user, pkey=paramiko.PKey.from_path(cluster.key))
         channel = transport.open_session()
         channel.settimeout(90)
@@ -78,7 +82,7 @@ class Session:
         """Fills in a step's offsets. Returns None if no client would send it now."""
         if step.handle and step.verb != "open":
             handle = self.handles.get(step.handle)
-            if not handle or (handle.has_failed and step.verb != "close"):
+            if not handle or (handle.last_verbs and step.verb not in handle.last_verbs):
                 return None
             offset, size = (handle.position if value == NEXT else value for value in [step.offset, step.size])
             return replace(step, offset=offset, size=size)
@@ -101,8 +105,12 @@ class Session:
                 self.handles[step.handle] = Handle(0 if "trunc" in step.flags else self.sizes.get(step.name, 0))
             case "close":
                 del self.handles[step.handle]
-            case "write" | "ftruncate" | "fsync" if not answer.ok:
-                self.handles[step.handle].has_failed = True
+            case "write" if not answer.ok:
+                # A real client has sent its next changes before it reads the refusal.
+                self.handles[step.handle].last_verbs = ["write", "ftruncate", "close"]
+                self.handles[step.handle].position = step.offset + step.size
+            case "ftruncate" | "fsync" if not answer.ok:
+                self.handles[step.handle].last_verbs = ["close"]
             case "write":
                 self.handles[step.handle].position = step.offset + step.size
             case "fstat":
@@ -115,7 +123,7 @@ class Run:
         self.home = home
         self.sessions: dict[str, Session] = {}
         self.events: list[Event] = []
-        self.letters = itertools.cycle(string.ascii_letters)
+        self.letters = iter(LETTERS)
 
     def play(self) -> Iterator[bool]:
         """Runs the steps, and yields wherever the node is to be killed."""
@@ -140,7 +148,7 @@ class Run:
 
         if step := session.complete(planned):
             if step.verb == "write":
-                step = replace(step, letter=next(self.letters).encode())
+                step = replace(step, letter=bytes([next(self.letters)]))
             self.events.append(Event(step, session.send(step), self.home.stored(), number=number))
 
     def cut(self, step: Step, number: int) -> Iterator[bool]:

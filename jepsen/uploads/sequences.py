@@ -60,7 +60,7 @@ class Generator:
             lines += self.retries()
         if self.chance(0.4):
             lines = self.interleave([lines, self.selections()])
-        return Case(self.storage, quota_bytes, tuple(map(Step.parse, lines + ending)))
+        return Case(self.storage, quota_bytes, tuple(map(Step.parse, lines + ending)), is_resumable=self.chance(0.5))
 
     def selections(self) -> list[str]:
         """The owner fetches the file in an archive, moves it to the other folder, or removes it."""

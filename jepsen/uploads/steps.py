@@ -8,6 +8,8 @@ NODES = {"A": 1, "B": 2, "C": 0, "F": 1, "G": 2, "P": 2}
 PORTAL = "P"
 KILLED_NODE = 1
 STORAGES = ["folder", "mount", "vault", "s3"]
+QUESTIONS = ["read", "fstat", "stat", "lstat", "list", "get"]
+RENAMES = ["rename", "posix-rename"]
 
 # The arguments of each verb, in the order of the text form.
 ARGUMENTS = {
@@ -75,15 +77,18 @@ class Case:
     storage: str
     quota_bytes: int
     steps: tuple[Step, ...]
+    # Whether the users have the upload mode `resumable`. Otherwise they name none, and get the default.
+    is_resumable: bool = False
 
     @classmethod
     def parse(cls, text: str) -> "Case":
         head, *lines = text.split(";")
-        storage, quota = head.split(" quota=")
-        return cls(storage, int(quota), tuple(map(Step.parse, lines)))
+        storage, quota, *mode = head.split()
+        return cls(storage, int(quota.removeprefix("quota=")), tuple(map(Step.parse, lines)), mode == ["resumable"])
 
     def __str__(self) -> str:
-        return "; ".join([f"{self.storage} quota={self.quota_bytes}", *map(str, self.steps)])
+        mode = " resumable" if self.is_resumable else ""
+        return "; ".join([f"{self.storage} quota={self.quota_bytes}{mode}", *map(str, self.steps)])
 
     @property
     def has_versions(self) -> bool:

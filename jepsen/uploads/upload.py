@@ -1,9 +1,9 @@
 """What the clients' side knows of one upload."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
-from steps import Event, Step, is_ftp, user_of
+from steps import Event, Step, is_ftp, size_of, user_of
 
 
 def is_change(step: Step) -> bool:
@@ -21,8 +21,14 @@ class Upload:
     handles: set[str] = field(default_factory=set)
     # The requests that the reference gets at publication. There are none while the upload is written in place.
     held: list[Step] = field(default_factory=list)
-    # Whether the reference got the OPEN at once, although it is held too.
+    # Whether the reference got the OPEN at once. The first change decides whether the later requests are held.
     opened_early: bool = False
+    # Whether that change has made it an append to a stored file.
+    appends: bool = False
+    # The name by which its own session knows a file that is open in place. It is empty after its own REMOVE.
+    path: str = ""
+    # The size that the session's last STAT gave, if that was for this name.
+    told_size: int | None = None
     # Whether the stored file was empty at the OPEN, so that no two versions can be joined.
     began_empty: bool = False
     # What was stored at the name when the upload began or got that name.
@@ -41,8 +47,6 @@ class Upload:
     is_overtaken: bool = False
     # Whether more than an edit in place has done so.
     is_replaced: bool = False
-    # Whether a published draft has taken the name of the file that this upload writes in place.
-    has_lost_file: bool = False
     # Whether more than an append has changed the name, and whether anything has since the last write.
     has_other_rival: bool = False
     is_overtaken_since_write: bool = False
@@ -58,11 +62,13 @@ class Upload:
     was_guarded: bool = False
     # The length of an unfinished upload that the session was given before the OPEN.
     promised_size: int | None = None
+    # Whether the handle has got a write or a size.
+    has_begun: bool = False
     # The offset of the first write, the end of the last, and whether each began where the one before had ended.
     start: int | None = None
     end: int = 0
     is_sequential: bool = True
-    # Whether a size, a rename or a further OPEN has cut off all bytes that the upload did not write.
+    # Whether a size or a rename has cut off all bytes that the upload did not write.
     has_truncated: bool = False
 
     @property
@@ -77,6 +83,12 @@ class Upload:
         return flag in self.opening.flags
 
     @property
+    def reopening(self) -> Step:
+        """The OPEN that finds or makes the file when the held requests are published."""
+        flags = self.opening.flags.replace(",excl", "").replace(",trunc", "")
+        return replace(self.opening, flags=flags + ",creat")
+
+    @property
     def is_overlay(self) -> bool:
         """Whether this may be a whole file that is sent without TRUNC, as by scp."""
         return self.replaces and self.opening.flags == "write,creat" and not self.start and not self.beginning
@@ -84,7 +96,7 @@ class Upload:
     @property
     def is_whole(self) -> bool:
         """Whether the result owes nothing to an earlier file."""
-        return self.has("trunc") or self.has_truncated
+        return (self.has("trunc") and not self.has("excl")) or self.has_truncated
 
     @property
     def began_as_edit(self) -> bool:
@@ -106,7 +118,14 @@ class Upload:
 
     @property
     def may_become_edit(self) -> bool:
-        return self.opened_early and not self.is_whole
+        return self.opened_early and (self.appends or not self.is_whole)
+
+    @property
+    def appended_size(self) -> int:
+        """The size that the client takes the file to have with its held append."""
+        if not self.has("append"):
+            return self.end
+        return size_of(self.old_content) + sum(step.size for step in self.held if step.verb == "write")
 
     @property
     def counts_as_cut(self) -> bool:
@@ -156,6 +175,7 @@ class Upload:
 
     def record(self, step: Step) -> None:
         self.requested_bytes = max(self.requested_bytes, step.offset) + step.size
+        self.has_begun |= step.verb in ["write", "ftruncate"]
         if step.verb == "write":
             self.is_overtaken_since_write = False
             if self.start is None:
@@ -168,7 +188,6 @@ class Upload:
             self.is_sequential &= step.size == self.end
         elif step.verb == "open":
             self.handles.add(step.handle)
-            self.has_truncated |= "trunc" in step.flags
             self.is_sequential = False
         elif step.verb == "close":
             self.handles.remove(step.handle)

@@ -1,7 +1,7 @@
 """The answers that may differ from the reference's. No waiver covers stored bytes or the content of a download."""
 
-from mirror import QUESTIONS, RENAMES, Mirror
-from steps import Event, Step, is_ftp, size_of
+from mirror import Mirror
+from steps import QUESTIONS, RENAMES, Event, Step, is_ftp, size_of, user_of
 from upload import Upload
 
 
@@ -66,6 +66,12 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
         return "SIZE fails at an unfinished replacement"
     if (is_download or step.verb == "truncate") and is_cut:
         return "a cut upload stops its user's downloads and SETSTAT of a size"
+    if step.verb in ["remove", *RENAMES] and may_have_changed(step, mirror):
+        return "a file that has changed since the session's download keeps its name"
+    if step.verb in ["remove", *RENAMES] and is_appended_to(step, mirror):
+        return "with versions, a file keeps its name while another session appends"
+    if is_refused_resume(step, mirror):
+        return "the default mode resumes no stored file"
     if step.verb == "link" and (draft or not mirror.is_stored(name)):
         return "only a stored file can be linked"
     if name != step.name and (draft or (earlier and not mirror.is_stored(name))):
@@ -95,6 +101,28 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
     if step.offset and step.offset not in lengths:
         return "REST needs the exact length"
     return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
+
+
+def may_have_changed(step: Step, mirror: Mirror) -> bool:
+    is_current = (user_of(step.session), step.name) in mirror.current
+    return (step.session, step.name) in mirror.fetched and not is_current
+
+
+def is_appended_to(step: Step, mirror: Mirror) -> bool:
+    others = [one for one in mirror.uploads.values() if one.session != step.session]
+    return mirror.case.has_versions and any(one.holds_turn and one.opening.name == step.name for one in others)
+
+
+def is_refused_resume(step: Step, mirror: Mirror) -> bool:
+    """Whether an OPEN goes on from a stored file's size, in the default mode and by the requests of curl or of FTP."""
+    if step.verb != "open" or mirror.case.is_resumable or "trunc" in step.flags or "read" in step.flags:
+        return False
+    if not size_of(mirror.stored.get(mirror.name_of(step))):
+        return False
+
+    if is_ftp(step.session):
+        return bool(step.offset or mirror.told_size(step))
+    return "creat" not in step.flags and bool(mirror.told_size(step)) and not mirror.own_draft(step.session, step.name)
 
 
 def meets_lost_edit(step: Step, name: str, mirror: Mirror) -> bool:
@@ -136,10 +164,13 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
         return "with versions, a write at an offset fails if an earlier append stays open"
 
     can_merge = upload.is_whole or (is_new and upload.only_appends and mirror.is_stored(upload.name))
+    is_resume = mirror.case.is_resumable and upload.continues is not None
+    if step.verb == "close" and is_resume and upload.is_overtaken_since_write:
+        return "in the mode `resumable`, a resume fails if a file takes its name before CLOSE"
     if upload.held and upload.is_overtaken and (has_versions or not can_merge):
         is_too_late = step.verb == "close" and needed_earlier_refusal(upload, mirror)
         return None if is_too_late else "a draft without TRUNC fails if the name has changed"
-    if step.verb == "close" and is_new and upload.start and not upload.has("append"):
+    if step.verb in ["close", "fsync"] and is_new and upload.start and not upload.has("append"):
         return "a new file cannot begin with a gap"
     return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
 
@@ -150,11 +181,7 @@ def needed_earlier_refusal(upload: Upload, mirror: Mirror) -> bool:
     writes = [one for one in upload.held if one.verb == "write"]
     if is_ftp(upload.session) or not has_their_flags or upload.has("excl") or not writes or upload.held[1:] != writes:
         return False
-    # No WRITE notices a symlink at an append's name. `docs/limits.md` has this known fault.
-    if upload.has("append") and not mirror.case.has_versions and mirror.stored.get(upload.name) == "symlink":
-        return False
-    # A resume cannot join a file that an append has stored meanwhile. `docs/limits.md` has this known fault.
-    if upload.has("append") and not upload.has_other_rival and not upload.continues:
+    if upload.has("append") and not upload.has_other_rival:
         return True
 
     # Each look at the name costs a store a request, so only the first WRITE makes one.
