@@ -93,6 +93,21 @@ def test_a_collector_with_a_pool_may_download_on_one_node_and_remove_on_another(
     pool[0].remove("f")
 
 
+def test_a_collectors_own_append_makes_no_other_record_known(anywhere):
+    office = anywhere()
+    partner, collector = neighbour(office, anywhere).client(), office.client()
+    partner.write("f", b"first,")
+    collector.read("f")
+    append(partner, "f", b"unseen,")
+    append(collector, "f", b"own,")
+    with pytest.raises(OSError, match=CHANGED):
+        collector.remove("f")
+
+    collector.read("f")
+    append(collector, "f", b"own")
+    collector.remove("f")
+
+
 def test_a_collector_gets_each_record_of_busy_partners_once(user_with, aside):
     office = user_with()
     partner = user_with(place=office.place)

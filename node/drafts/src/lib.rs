@@ -193,7 +193,10 @@ pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Ref
 /// Returns whether the client's first change can alter the answer of [`decide`].
 pub fn depends_on_start(flags: Flags, name: NameState) -> bool {
     let at_open = decide(flags, name, Start::Unknown);
-    [Start::At(0), Start::At(u64::MAX), Start::Never].into_iter().any(|start| decide(flags, name, start) != at_open)
+    let told_size = if let Told::Size(size) = name.told { size } else { 0 };
+    let offsets = [0, told_size, name.stored.unwrap_or(0), u64::MAX];
+
+    offsets.map(Start::At).into_iter().chain([Start::Never]).any(|start| decide(flags, name, start) != at_open)
 }
 
 /// `scp` sends these flags for a whole file, and lftp for a resume. Only the start tells them apart.
@@ -263,7 +266,7 @@ fn change_stored(flags: Flags, name: NameState, start: Start) -> Result<Action, 
         Start::End | Start::Length(_) => Action::Append { needs_same_file },
         Start::At(_) if flags.append => Action::Append { needs_same_file },
         // JSch appends to an empty file like this. `scp` replaces it instead, by setting the size at the end.
-        Start::At(0) if flags.create && matches!(name.told, Told::Missing | Told::Size(0)) => {
+        Start::At(0) if flags.create && (size == 0 || matches!(name.told, Told::Missing | Told::Size(0))) => {
             Action::Append { needs_same_file: true }
         }
         Start::At(0) if flags.create => Action::Overlay { must_cover: false },

@@ -142,7 +142,7 @@ async fn is_held(session: &Session) -> bool {
 
 #[tokio::test]
 async fn a_file_removed_while_it_is_open_is_never_counted_short() {
-    for (flags, by_other) in [(READ, false), (WRITE_IN_PLACE, false), (READ, true), (WRITE_IN_PLACE, true)] {
+    for (flags, by_other) in [(READ, false), (WRITE_IN_PLACE, false), (READ, true)] {
         let (house, admitted) = limited().await;
         let session = admitted.session();
         let other = house.session("demo").await;

@@ -150,7 +150,7 @@ async fn an_empty_file_is_downloaded_without_a_read_and_two_handles_make_one_upl
     let mut node = Node::usual().await;
     let session = node.session();
     let open = async |flags| session.open(b"f", flags, SetStat::default()).await.unwrap();
-    for handle in [open(WRITE).await, open(WRITE).await] {
+    for handle in [open(WRITE).await, open(OpenFlags { truncate: false, ..WRITE }).await] {
         handle.close().await.unwrap();
     }
     open(READ).await.close().await.unwrap();

@@ -123,8 +123,25 @@ async fn exclusive_makes_the_file_at_its_name_at_once_and_only_once() {
     assert!(matches!(session.open(b"/lock", flags, SetStat::default()).await, Err(FileError::Exists)));
     lock.write(0, b"me".to_vec().into()).await.unwrap();
     house.leave(admitted).await;
-    assert_eq!(house.read("demo/lock"), "me", "cut, it leaves what was written");
-    assert_eq!(house.used("demo"), flotilla_model::Amount::new(2, 1));
+    assert_eq!(house.read("demo/lock"), "", "cut, it leaves none of its bytes");
+    assert_eq!(house.used("demo"), flotilla_model::Amount::new(0, 1));
+}
+
+#[tokio::test]
+async fn an_exclusive_creation_overwrites_no_record_that_another_session_has_added() {
+    let house = House::build().await;
+    house.create("demo", |_| {});
+    let sessions = [house.session("demo").await, house.session("demo").await];
+    let open = async |number: usize, flags| sessions[number].session().open(b"/f", flags, SetStat::default()).await;
+    let creation = open(0, OpenFlags { exclusive: true, truncate: false, ..WRITE }).await.unwrap();
+    creation.write(0, b"first".to_vec().into()).await.unwrap();
+
+    let append = open(1, OpenFlags { append: true, ..WRITE_ON }).await.unwrap();
+    append.write(0, b"two".to_vec().into()).await.unwrap();
+    append.close().await.unwrap();
+
+    assert!(creation.close().await.is_err());
+    assert_eq!(house.read("demo/f"), "two");
 }
 
 #[tokio::test]

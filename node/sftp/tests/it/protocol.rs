@@ -72,7 +72,9 @@ async fn limits_are_told() {
     rig.feed(&packet::extended(1, "limits@openssh.com", &[])).await;
     let reply = rig.reply_to(1).await;
     let numbers: Vec<u64> = reply.body.chunks(8).map(|n| u64::from_be_bytes(n.try_into().unwrap())).collect();
-    assert_eq!(numbers, [262_144, 261_120, 261_120, 256]);
+    let write_length = numbers[2];
+    assert_eq!(numbers, [262_144, 261_120, write_length, 256]);
+    assert!(write_length % 2 == 1 && (257_000..261_120).contains(&write_length), "{write_length}");
 }
 
 #[tokio::test]

@@ -40,6 +40,8 @@ pub(crate) struct Transfer {
     sent: Option<Mutex<SentBytes>>,
     /// That file's attributes, until its first byte is sent.
     unread: Mutex<Option<FileStat>>,
+    /// Whether that file had changed since the session's download. An edit does not make that change known.
+    has_unseen_base: bool,
     /// Whether the handle only reads an empty file. That is a download, although no byte is sent.
     fetches_empty_file: bool,
     is_read_only: bool,
@@ -72,6 +74,7 @@ impl Transfer {
             started: Instant::now(),
             sent: None,
             unread: Mutex::default(),
+            has_unseen_base: false,
             fetches_empty_file: false,
             is_read_only: false,
             has_changed: AtomicBool::new(false),
@@ -124,10 +127,15 @@ impl Transfer {
         self.is_edit.load(Ordering::Relaxed)
     }
 
-    pub fn of_file(self, stat: &FileStat) -> Self {
+    fn of_file(self, stat: &FileStat) -> Self {
         let file = (stat.inode.inode, stat.inode.birth_ns);
         let sent = SentBytes { file, size: stat.size, modified: stat.mtime, ranges: ByteRanges::default() };
         Transfer { sent: Some(sent.into()), unread: Some(stat.clone()).into(), ..self }
+    }
+
+    /// Like [`Self::of_file`], for a handle that may write.
+    pub fn changing(self, mount: &Mount, stat: &FileStat) -> Self {
+        Transfer { has_unseen_base: mount.has_changed_since_download(&self.path, stat), ..self.of_file(stat) }
     }
 
     /// Like [`Self::of_file`], for a handle that cannot write.
@@ -310,6 +318,19 @@ impl Transfer {
         }
     }
 
+    /// Records the stored file as known to its writer, unless it may hold another job's bytes that nobody has fetched.
+    fn note_known_version(&self, mount: &Mount, path: &VPath, stored: &FileStat) {
+        let written = self.written.load(Ordering::Relaxed);
+        let opened_size = self.sent_bytes().map(|opened| opened.size);
+        let is_new = !self.is_edit() && opened_size.is_none();
+
+        if is_new || stored.size <= written {
+            mount.note_seen(stored);
+        } else if !self.has_unseen_base && stored.size - written <= opened_size.unwrap_or(0) {
+            mount.note_edited(path, stored);
+        }
+    }
+
     async fn report_upload(
         &self,
         mount: &Mount,
@@ -332,7 +353,7 @@ impl Transfer {
         {
             event.size = found.size;
             mount.note_uploaded(path);
-            mount.note_seen(&found);
+            self.note_known_version(mount, path, &found);
 
             let is_new = !self.is_edit() && self.sent_bytes().is_none_or(|opened| opened.size == 0);
             let version = mount.version_of(&found, is_new);

@@ -37,6 +37,20 @@ impl Mount {
         }
     }
 
+    /// Lets the session's download of `path` stand for `file`, which differs only by the session's own edit.
+    pub(crate) fn note_edited(&self, path: &VPath, file: &FileStat) {
+        if self.downloads.get(&key_of(path)).is_some() {
+            self.downloads.insert(key_of(path), self.seen_version(file));
+        }
+    }
+
+    /// Like a failure of [`Self::check_seen`], but asks no other node.
+    pub(crate) fn has_changed_since_download(&self, path: &VPath, file: &FileStat) -> bool {
+        let Some(downloaded) = self.downloads.get(&key_of(path)) else { return false };
+        let present = self.seen_version(file);
+        present != downloaded && self.session.services.seen_versions.get(&present).is_none()
+    }
+
     /// Forgets the download of a path whose file the session has taken away or replaced.
     pub(crate) fn forget_download(&self, path: &VPath) {
         self.downloads.remove(&key_of(path));

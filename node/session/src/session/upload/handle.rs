@@ -119,6 +119,7 @@ impl UploadHandle {
 
         let _publishing = self.mount.session.publishing.read().await;
         self.mount.follow_root(&work, &self.upload).await?;
+        self.upload.yield_to_later_save(&self.mount, &work).await?;
         self.upload.close(&self.mount, &work).await?;
         if self.upload.staged().is_published()
             && let Some(rewritten) = self.mount.store_late_attributes(&work, &self.upload).await

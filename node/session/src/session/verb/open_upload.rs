@@ -124,6 +124,8 @@ pub(super) async fn join_draft(
         // A second save begins its own draft. For its client the file exists, so it may have left out CREAT.
         if flags.truncate {
             flags.create = true;
+            upload.note_later_save();
+            upload.await_running_close().await;
             break;
         }
         // The first CLOSE of a version would end the other channel's append.

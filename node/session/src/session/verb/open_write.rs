@@ -277,6 +277,6 @@ async fn in_place(
     let file = opened.map_err(|error| mount.failure(error))?;
     let target = mount.target_unless_same(&path, file.real_path());
     let (file, stat) = mount.note_inode_and_stat(change, file).await?;
-    let transfer = Transfer::new(path, rights.reached()).editing(true).of_file(&stat).leading_to(target);
+    let transfer = Transfer::new(path, rights.reached()).editing(true).changing(mount, &stat).leading_to(target);
     Ok(InPlaceFile::open(mount.clone(), (file, stat), transfer, flags.read, Some(flags.append), handle))
 }

@@ -34,6 +34,8 @@ pub(super) struct Naming {
     is_edit: bool,
     /// Whether `old_version` is the empty file that the upload's own exclusive OPEN has made.
     has_made_old_version: bool,
+    /// Whether the job has opened the name with TRUNC again.
+    has_later_save: bool,
     is_unlinked: bool,
     is_renamed: bool,
     /// Whether the client has written at offset 0. It then sends a whole file, even if it has opened a part.
@@ -158,6 +160,24 @@ impl Upload {
         let found = self.at_name(mount, work).await?;
         if found.map(|found| found.inode) != self.old_version().map(|old| old.inode) {
             return Err(changed_by_another());
+        }
+        Ok(())
+    }
+
+    pub fn note_later_save(&self) {
+        self.naming.lock().has_later_save = true;
+    }
+
+    /// Gives up the name of an empty draft if a later save of its job is stored there. On sshfs, `program >log` holds
+    /// such a draft while the program itself saves `log`.
+    pub async fn yield_to_later_save(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        if !self.naming.lock().has_later_save || self.size.load(Ordering::Acquire) > 0 {
+            return Ok(());
+        }
+
+        let named = self.at_name(mount, work).await?.map(|named| named.inode);
+        if named.is_some() && named != self.old_version().map(|old| old.inode) {
+            self.unlink(mount).await?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use flotilla_vfs::{FileStat, VfsError};
 
+use super::name::changed_by_another;
 use super::{IfTaken, Phase, Upload};
 use crate::files::FileError;
 use crate::session::Work;
@@ -81,6 +82,11 @@ impl Upload {
         let Some((under, found)) = self.under().zip(self.stat_under(mount, change).await?) else { return Ok(()) };
         self.state.check()?;
 
+        // Another job has added to the empty file of an exclusive creation, whose bytes would now overwrite that.
+        if self.has_made_old_version() && found.size > 0 {
+            return Err(changed_by_another());
+        }
+
         let covers = self.size.load(Ordering::Acquire) >= found.size.min(next_size.unwrap_or(u64::MAX));
         if !covers && self.min_size.load(Ordering::Acquire) > 0 {
             return Err(FileError::UploadTaken);
@@ -120,7 +126,8 @@ impl Upload {
             return Ok(());
         }
 
-        if let Some(old) = named.filter(|old| !is_shared && old.links == 1 && old.size <= size)
+        let replaceable_size = if self.has_made_old_version() { 0 } else { size };
+        if let Some(old) = named.filter(|old| !is_shared && old.links == 1 && old.size <= replaceable_size)
             && self.may_replace(mount, change, &old).await?
         {
             self.release_under(mount).await;
