@@ -119,7 +119,6 @@ impl UploadHandle {
 
         let _publishing = self.mount.session.publishing.read().await;
         self.mount.follow_root(&work, &self.upload).await?;
-        self.upload.yield_to_later_save(&self.mount, &work).await?;
         self.upload.close(&self.mount, &work).await?;
         if self.upload.staged().is_published()
             && let Some(rewritten) = self.mount.store_late_attributes(&work, &self.upload).await
@@ -348,7 +347,11 @@ impl OpenFile for UploadHandle {
             return Err(FileError::Invalid("file is closed already".into()));
         }
         // After an error, end an unpublished upload, because its handle is gone. A published one is not affected.
-        let outcome = self.upload.end_on_error(&self.mount, self.finish().await).await;
+        let finished = match Box::pin(self.upload.yield_to_later_save(&self.mount)).await {
+            Ok(()) => self.finish().await,
+            failed => failed,
+        };
+        let outcome = self.upload.end_on_error(&self.mount, finished).await;
         if outcome.is_ok() && self.flags.write && self.upload.is_unlinked() {
             // The client has what it asked for, but the history must show no arrival.
             let _ = self.end(Err(FileError::UploadFailed(UNLINKED.into()))).await;

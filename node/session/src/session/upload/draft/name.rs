@@ -168,14 +168,15 @@ impl Upload {
         self.naming.lock().has_later_save = true;
     }
 
-    /// Gives up the name of an empty draft if a later save of its job is stored there. On sshfs, `program >log` holds
+    /// At its last CLOSE, an empty draft leaves its name to a later save of its job. On sshfs, `program >log` holds
     /// such a draft while the program itself saves `log`.
-    pub async fn yield_to_later_save(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
-        if !self.naming.lock().has_later_save || self.size.load(Ordering::Acquire) > 0 {
+    pub async fn yield_to_later_save(&self, mount: &Mount) -> Result<(), FileError> {
+        let stays_empty = self.size.load(Ordering::Acquire) == 0 && self.handles.load(Ordering::Acquire) == 1;
+        if !stays_empty || !self.naming.lock().has_later_save {
             return Ok(());
         }
 
-        let named = self.at_name(mount, work).await?.map(|named| named.inode);
+        let named = self.at_name(mount, &mount.begin().await?).await?.map(|named| named.inode);
         if named.is_some() && named != self.old_version().map(|old| old.inode) {
             self.unlink(mount).await?;
         }
