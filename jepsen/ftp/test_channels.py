@@ -1,21 +1,19 @@
 """Tests what the channels of one connection see of each other's uploads (protocol rule 11.9)."""
 
-import paramiko
 import pytest
+from support.cluster import JSCH_BANNER
 from support.ftp_cluster import FtpUser
 from support.sftp_requests import open_like_scp, second_channel
 
 
-@pytest.fixture
-def client(user, monkeypatch):
-    """A connection that calls itself OpenSSH's."""
-    with monkeypatch.context() as patch:
-        patch.setattr(paramiko.Transport, "_CLIENT_ID", "OpenSSH_9.2")
-        return user.client()
+@pytest.fixture(params=["SSH-2.0-OpenSSH_9.2", "SSH-2.0-paramiko_5.1.0"])
+def client(user, request):
+    """A connection whose channels are separate jobs."""
+    return user.client(banner=request.param)
 
 
 def test_a_librarys_second_channel_sees_and_renames_its_unfinished_upload(user):
-    client = user.client()
+    client = user.client(banner=JSCH_BANNER)
     other = second_channel(client)
 
     with client.open("temporary", "w", 0) as file:

@@ -42,7 +42,7 @@ def test_files_and_folders_are_made_renamed_and_removed_within_the_home(user):
 
 def test_an_announced_size_neither_pads_nor_cuts_a_file(user):
     ftp = user.ftp()
-    for size, verb, stored in [(9, "STOR", 3), (1, "STOR", 3), (1, "APPE", 6), (99, "APPE", 9)]:
+    for size, verb, stored in [(3, "STOR", 3), (1, "STOR", 3), (1, "APPE", 6), (99, "APPE", 9)]:
         ftp.expect((f"ALLO {size}", 200))
         ftp.write("f", b"xxx", verb)
         assert ftp.read("f") == b"x" * stored

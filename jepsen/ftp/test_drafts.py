@@ -6,6 +6,7 @@ import threading
 
 import pytest
 from paramiko.sftp import CMD_EXTENDED
+from support.cluster import RESUMABLE
 from support.ftp_cluster import FtpUser
 from support.processes import CommandFailed, run, soon
 from support.sftp_requests import fsync, open_like_scp
@@ -24,12 +25,14 @@ def uploads(user):
     return [event for event in user.events() if event["kind"].startswith("upload")]
 
 
-def leave_part(user):
-    """Cuts an upload to `f`, of which `kept` is kept."""
+def user_with_part(user_with):
+    """Returns a user whose upload to `f` was cut. Of that upload, `kept` is kept."""
+    user = user_with(filters=RESUMABLE)
     file = user.client().open("f", "w", 0)
     file.write(b"kept?")
     soon(lambda: user.name in str(user.cluster.get("uploads")))
     user.await_logout()
+    return user
 
 
 def rights(folder):
@@ -215,14 +218,14 @@ def test_scp_beyond_the_quota_leaves_a_file_with_a_second_link(user_with, tmp_pa
     assert (user.home / "f").read_bytes() == old
 
 
-def test_a_patch_reaches_all_links_of_a_file_at_a_full_quota(user_with):
+def test_at_a_full_quota_an_edit_reaches_a_second_link_and_an_overlay_is_refused(user_with):
     user = user_with(quota_size=9)
     user.client().write("f", b"old bytes")
     os.link(user.home / "f", user.home / "link")
 
+    user.client().write("f", b"new", "r+")
     file = open_like_scp(user.client(), "f")
-    file.write(b"new")
-    file.sftp.finish(file)
+    pytest.raises(OSError, file.write, b"cut").match("quota exceeded")
 
     assert (user.home / "link").read_bytes() == b"new bytes"
 
@@ -257,8 +260,8 @@ def test_an_open_replacement_shows_the_mode_that_it_will_keep_and_is_no_link(use
     pytest.raises(OSError, client._request, CMD_EXTENDED, "hardlink@openssh.com", "f", "g").match("before its CLOSE")
 
 
-def test_a_resume_and_its_retry_fail_once_a_file_has_appeared(user, tmp_path):
-    leave_part(user)
+def test_a_resume_and_its_retry_fail_once_a_file_has_appeared(user_with, tmp_path):
+    user = user_with_part(user_with)
 
     client = user.client()
     assert client.stat("f").st_size == 4
@@ -274,8 +277,8 @@ def test_a_resume_and_its_retry_fail_once_a_file_has_appeared(user, tmp_path):
     assert (user.home / "f").read_bytes() == b"another's"
 
 
-def test_scp_after_a_cut_replaces_a_file_that_has_appeared(user):
-    leave_part(user)
+def test_scp_after_a_cut_replaces_a_file_that_has_appeared(user_with):
+    user = user_with_part(user_with)
     file = open_like_scp(user.client(), "f")
     (user.home / "f").write_bytes(b"another's")
 
@@ -287,8 +290,8 @@ def test_scp_after_a_cut_replaces_a_file_that_has_appeared(user):
     assert (user.home / "f").read_bytes() == b"whole file"
 
 
-def test_a_part_outlasts_a_handle_that_writes_nothing(user):
-    leave_part(user)
+def test_a_part_outlasts_a_handle_that_writes_nothing(user_with):
+    user = user_with_part(user_with)
     client = user.client()
 
     for publish in [client.finish, fsync]:
@@ -302,13 +305,12 @@ def test_a_part_outlasts_a_handle_that_writes_nothing(user):
     assert (user.home / "f").read_bytes() == b"kept!"
 
 
-def test_only_clients_that_resume_from_listings_see_a_part_there(user, monkeypatch):
-    leave_part(user)
+def test_only_clients_that_resume_from_listings_see_a_part_there(user_with):
+    user = user_with_part(user_with)
 
     assert user.client().listdir() == []
     for name in ["FileZilla_3.63.0", "WinSCP_release_6.3"]:
-        monkeypatch.setattr("paramiko.Transport._CLIENT_ID", name)
-        assert [entry.st_size for entry in user.client().listdir_attr()] == [4]
+        assert [entry.st_size for entry in user.client(banner=f"SSH-2.0-{name}").listdir_attr()] == [4]
 
 
 @pytest.mark.parametrize(("mode", "is_synced"), [("w", True), ("w", False), ("wx", True)])

@@ -108,7 +108,8 @@ def test_a_resume_from_the_clients_own_offset_stores_no_zeros_however_often_it_c
         assert user.files() == {}
 
     write_at(user.client(), "f", 0, b"whole")
-    write_at(user.client(), "sparse", 3, b"end")
+    pytest.raises(OSError, write_at, user.client(), "never-begun", 3, b"end").match("upload the whole file")
+    user.client().write("sparse", b"end", at=3)
     assert [(user.home / name).read_bytes() for name in ["f", "sparse"]] == [b"whole", b"\0\0\0end"]
 
 

@@ -127,9 +127,11 @@ def test_a_data_connection_may_come_from_the_users_ranges_only(user_with):
 
 def test_the_settings_are_shown_and_a_wrong_one_is_refused(cluster, user_with):
     given = {"ftp_upload_end": "any", "ftp_ascii": "on-request", "ftp_data_addresses": ["192.0.2.0/24"]}
+    given |= {"ftp_tls_reuse": "optional"}
     user = user_with(filters=given)
     assert given.items() <= cluster.get(f"users/{user.name}")["filters"].items()
     assert all(json.dumps(value).strip("[]") in cluster.cli("user", "show", user.name) for value in given.values())
-    for field, value in {"ftp_upload_end": "never", "ftp_ascii": "yes please", "ftp_data_addresses": ["a"]}.items():
+    wrong = {"ftp_upload_end": "never", "ftp_ascii": "yes please", "ftp_data_addresses": ["a"], "ftp_tls_reuse": "no"}
+    for field, value in wrong.items():
         answer = cluster.rest("POST", "users", cluster.record(filters={field: value}))
         assert (answer.status_code, field in answer.text) == (400, True), answer.text

@@ -1,5 +1,6 @@
-"""Tests REST and APPE. A resumed upload never joins two versions, and never stores a head or a tail alone.
+"""Tests REST and APPE in the upload mode `resumable`.
 
+A resumed upload never joins two versions, and never stores a head or a tail alone.
 A download beside an unfinished upload is whole, or fails.
 """
 
@@ -9,6 +10,7 @@ import os
 import subprocess
 
 import pytest
+from support.cluster import RESUMABLE
 from support.ftp_clients import refused, reset
 from support.ftp_cluster import FtpCluster, FtpUser
 from support.processes import CommandFailed, run, soon
@@ -17,6 +19,11 @@ from support.servers import ok
 NEW = os.urandom(300_000)
 OLD = {"shorter": os.urandom(200_000), "equal": os.urandom(300_000), "longer": os.urandom(400_000)}
 ANY_OLD = ["none", *OLD]
+
+
+@pytest.fixture
+def user_with(user_with):
+    return lambda filters=None, **fields: user_with(filters=RESUMABLE | (filters or {}), **fields)
 
 
 @pytest.fixture(scope="module")
@@ -355,14 +362,14 @@ def test_a_tail_is_refused_if_the_kept_upload_has_changed_since_size(cluster, us
     each(check, [deleted, removed_by_an_admin, evicted, replaced, finished])
 
 
-def test_an_interrupted_append_stays_in_the_file_and_curl_finishes_it(user, source):
+def test_an_interrupted_resume_adds_nothing_and_curl_repeats_it(user, source):
     ftp = user.ftp()
     ftp.write("f", NEW[:1000])
     data = ftp.transfercmd("APPE f")
     data.sendall(NEW[1000:2000])
-    soon(lambda: stored(user) == NEW[:2000])
+    user.await_bytes()
     cut(ftp, data)
-    assert curl(user, source) == len(NEW) - 2000
+    assert curl(user, source) == len(NEW) - 1000
     assert_stored(user, NEW)
 
 
@@ -403,9 +410,7 @@ def test_mode_1_keeps_nothing_and_clients_start_again(modes, source, each):
 
 
 def test_another_node_finishes_the_uploads_of_a_killed_node(modes, source, each):
-    users = [
-        with_old(FtpUser(modes, modes.files, filters={"upload_mode": "resumable"}), old) for old in ["none", "equal"]
-    ]
+    users = [with_old(FtpUser(modes, modes.files, filters=RESUMABLE), old) for old in ["none", "equal"]]
     connections = {user: user.ftp(2).transfercmd("STOR f") for user in users}
     each(lambda user: send_until_kept(user, connections[user].sendall), users)
     modes.restart(2)

@@ -23,6 +23,10 @@ STORES = "[stores]\nallowed_addresses = ['127.0.0.1/32']\nlate_seconds = 1\n"
 PASSPHRASE = "the passphrase of the tests"
 # A node treats paramiko's own banner specially, because its scripts never read the answer to CLOSE. These tests do.
 PLAIN_BANNER = "SSH-2.0-tests"
+# The channels of this client see each other's drafts.
+JSCH_BANNER = "SSH-2.0-JSCH_2.27.0"
+# The filters of a user who may resume uploads.
+RESUMABLE = {"upload_mode": "resumable"}
 # Credential services are either mocks on loopback or unreachable.
 NO_CLOUD = {name: "http://127.0.0.1:1" for name in ["AWS_EC2_METADATA_SERVICE_ENDPOINT", "AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_ENDPOINT_URL_STS", "AZURE_AUTHORITY_HOST", "AZURE_IMDS_ENDPOINT"]}
 
@@ -131,8 +135,8 @@ class Cluster(Processes):
     def record(self, **fields):
         return {"username": "u" + uuid.uuid4().hex[:12], "public_keys": [self.public_key], "permissions": {"/": ["*"]}} | fields
 
-    def client(self, name, node=0):
-        return Client.log_in(self.ports[node], name, pkey=paramiko.PKey.from_path(self.key))
+    def client(self, name, node=0, banner=PLAIN_BANNER):
+        return Client.log_in(self.ports[node], name, banner, pkey=paramiko.PKey.from_path(self.key))
 
     def ssh_options(self, node=0):
         return f"-F none -i {self.key} -o Port={self.ports[node]} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o BatchMode=yes".split()
@@ -167,8 +171,8 @@ class User:
         layer = {"cryptconfig": {"passphrase": plain(PASSPHRASE)}} if encrypted else {}
         return {"filesystem": store.filesystem(self.place, (store if direct else self.proxy).url, **settings) | layer}
 
-    def client(self, node=0):
-        self.clients.append(self.cluster.client(self.name, node))
+    def client(self, node=0, **options):
+        self.clients.append(self.cluster.client(self.name, node, **options))
         return self.clients[-1]
 
     def leave(self):

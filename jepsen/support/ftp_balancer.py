@@ -43,7 +43,9 @@ class BalancedCluster(FtpCluster):
                 {{ address = '{host(node)}:{implicit}', tls = 'implicit', proxy_protocol = 'required' }},
                 {{ address = '{host(node, False)}:{explicit}', tls = 'optional' }},
             ]
-            tls = {{ certificate_file = '{self.certificate}', key_file = '{self.certificate.with_suffix(".key")}' }}
+            tls.certificate_file = '{self.certificate}'
+            tls.key_file = '{self.certificate.with_suffix(".key")}'
+            tls.require_reuse = false
             {self.port_settings(node)}
         """
 
