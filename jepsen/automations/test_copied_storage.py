@@ -6,6 +6,7 @@ import time
 
 import pytest
 from support.automations import Automation, Receiver
+from support.cluster import RESUMABLE
 from support.ftp_cluster import FtpUser
 from support.processes import CommandFailed, run, soon
 from support.timed_cluster import TimedCluster
@@ -106,7 +107,7 @@ def test_uploads_and_jobs_survive_a_copy_of_the_storage(cluster, tool):
     # A replacement that was interrupted before the copy blocks a resume, an append and FTP's SIZE until it expires.
     # That holds for any file with the old one's name, size and time. The upload takes room until it expires, or until
     # the room is needed.
-    cut, sealed = FtpUser(cluster, cluster.files), FtpUser(cluster, cluster.vault)
+    cut, sealed = (FtpUser(cluster, store, filters=RESUMABLE) for store in [cluster.files, cluster.vault])
     for user in [cut, sealed]:
         user.client().write("prices", MONDAY)
         user.client().write("log", b"a")
@@ -167,7 +168,7 @@ def test_uploads_and_jobs_survive_a_copy_of_the_storage(cluster, tool):
 def test_a_copy_of_one_home_blocks_a_cut_replacement(cluster):
     # Nodes do not notice the copy of one home or of a bucket. Waiting jobs are given up then, and `automation run` may
     # deliver files again. `flotilla move` avoids both.
-    user = FtpUser(cluster, cluster.files)
+    user = FtpUser(cluster, cluster.files, filters=RESUMABLE)
     user.client().write("prices", MONDAY)
     begin_replacement(user, "prices")
     user.await_logout()
@@ -179,7 +180,7 @@ def test_a_copy_of_one_home_blocks_a_cut_replacement(cluster):
 
 
 def test_a_restore_refuses_resumes_and_no_other_write(cluster):
-    user, direct = FtpUser(cluster, cluster.files), direct_user(cluster)
+    user, direct = FtpUser(cluster, cluster.files, filters=RESUMABLE), direct_user(cluster)
     halves = Orders(direct, "--move-to", "0s")
     for name in ["prices", "log", "table"]:
         user.client().write(name, MONDAY)

@@ -6,7 +6,7 @@ import stat
 
 import paramiko
 import pytest
-from support.cluster import MIB, User
+from support.cluster import MIB, RESUMABLE, User
 from support.ftp_clients import refused
 from support.processes import CommandFailed, run, soon
 from support.servers import ok
@@ -227,7 +227,7 @@ def test_open_uploads_to_equal_keys_of_two_stores_stay_apart(cluster, s3, swift)
 
 def test_an_interrupted_upload_resumes_on_another_node(cluster, tmp_path):
     share = Share(cluster, quota_size=6000)
-    user, other = share.guest(share.at(subpath="in")), share.guest().client()
+    user, other = share.guest(share.at(subpath="in"), filters=RESUMABLE), share.guest().client()
     (tmp_path / "f").write_bytes(data := os.urandom(5000))
     file = user.client(1).open("/shared/f", "w", 0)
     file.write(data[:3000])

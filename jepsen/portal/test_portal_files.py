@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-from support.cluster import MIB, PROGRAM
+from support.cluster import MIB, PROGRAM, RESUMABLE
 from support.ftp_clients import PASSWORD
 from support.portal import STRICT, cluster, hook, user, user_with  # noqa: F401
 from support.portal_cluster import Client, response_of, sha256
@@ -221,7 +221,9 @@ def test_an_upload_resumes_on_another_node_only_with_its_tag_total_and_offset(cl
 
 
 @pytest.mark.parametrize("old", [None, b"old"], ids=["new", "replacing"])
-def test_the_parts_of_the_portal_and_of_sftp_leave_each_other_alone(cluster, user, old):
+def test_the_parts_of_the_portal_and_of_sftp_leave_each_other_alone(cluster, user_with, old):
+    user = user_with(filters=RESUMABLE)
+
     def kept():
         return len(cluster.get(f"uploads?username={user.name}"))
 

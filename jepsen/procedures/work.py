@@ -35,7 +35,7 @@ class Work:
 
         site.operate("ssh-keygen -q -t ed25519 -N '' -f partner.key")
         self.admin.write("/root/partner.key.pub", (site.folder / "partner.key.pub").read_text())
-        user = "--key-file partner.key.pub --password-file - --portal all --quota-size 1GiB"
+        user = "--key-file partner.key.pub --password-file - --portal all --quota-size 1GiB --upload-mode resumable"
         self.admin.run(f"flotilla user add partner {user} --retention /in=1h --retention /tmp=1h", PASSWORD)
         self.admin.run("flotilla folder add inbox --mapped-path /srv/flotilla/inbox")
 

@@ -8,7 +8,7 @@ import os
 import uuid
 
 import pytest
-from support.cluster import MIB, PASSPHRASE
+from support.cluster import MIB, PASSPHRASE, RESUMABLE
 from support.portal_cluster import PortalCluster, PortalUser
 from support.processes import CommandFailed, run, soon
 from support.servers import Folder, ok
@@ -227,7 +227,7 @@ def test_a_removal_under_a_loan_frees_the_quota_only_once(small):
 
 @pytest.mark.long
 def test_the_removal_of_a_cut_upload_frees_its_room(small):
-    user = user_with(small, [])
+    user = user_with(small, [], filters=RESUMABLE)
     upload = begin_noted_upload(user, "cut")
     small.fill("inodes")
     upload.sftp.leave()
@@ -243,7 +243,7 @@ def test_the_removal_of_a_cut_upload_frees_its_room(small):
 
 @pytest.mark.parametrize("what", ["blocks", pytest.param("inodes", marks=pytest.mark.long)])
 def test_a_node_that_was_killed_in_an_upload_starts_and_removes_files(small, what):
-    user = user_with(small, ["large", "kept"])
+    user = user_with(small, ["large", "kept"], filters=RESUMABLE)
     begin_noted_upload(user, "cut")
     small.fill(what)
 

@@ -1,6 +1,7 @@
 """Tests the upload modes of users and groups: how they are set and explained, and what each does to an upload."""
 
 import pytest
+from support.cluster import RESUMABLE
 from support.ftp_cluster import FtpCluster, FtpUser
 from support.processes import CommandFailed, run, soon
 from support.proxy import Proxy, answer
@@ -112,7 +113,8 @@ def test_the_history_names_the_setting_after_a_logout_with_an_open_file(user):
 
 
 @pytest.mark.parametrize("mode", ["whole", "direct"])
-def test_a_part_from_before_a_change_of_the_mode_is_not_continued(user, tmp_path, mode):
+def test_a_part_from_before_a_change_of_the_mode_is_not_continued(user_with, tmp_path, mode):
+    user = user_with(filters=RESUMABLE)
     leave_part(user)
     set_mode(user, mode)
     (tmp_path / "f").write_text("a new export")
@@ -123,8 +125,29 @@ def test_a_part_from_before_a_change_of_the_mode_is_not_continued(user, tmp_path
     user.assert_holds({"f": 12})
 
 
+def test_a_part_that_the_old_default_has_kept_is_finished_under_the_new_one(tmp_path):
+    # The zeros in the place of the kept bytes expose a client that starts again.
+    source = tmp_path / "source"
+    source.write_bytes(bytes(4) + b"56789")
+
+    for node in FtpCluster(tmp_path).serve(nodes=1, per_node={0: "sftp.upload_mode = 2"}):
+        new, replacing = FtpUser(node, node.files), FtpUser(node, node.files)
+        (replacing.home / "f").write_text("old")
+        for user in [new, replacing]:
+            leave_part(user)
+
+        node.configure(0, "")
+        node.restart(0)
+        assert "whole" in check(new)[0]
+
+        new.curl("f", "-C", "-", "-T", source)
+        node.sftp(replacing.name, f"reput {source} f")
+        assert [(user.home / "f").read_text() for user in [new, replacing]] == ["123456789"] * 2
+
+
 @pytest.mark.parametrize("has_old_file", [False, True])
-def test_rclone_takes_no_part_for_a_newer_file(cluster, user, tmp_path, has_old_file):
+def test_rclone_takes_no_part_for_a_newer_file(cluster, user_with, tmp_path, has_old_file):
+    user = user_with(filters=RESUMABLE)
     if has_old_file:
         run("touch", "--date", "yesterday", user.home / "f")
     (tmp_path / "f").write_text("a new export")
@@ -137,7 +160,8 @@ def test_rclone_takes_no_part_for_a_newer_file(cluster, user, tmp_path, has_old_
     assert (user.home / "f").read_text() == "a new export"
 
 
-def test_only_the_event_of_a_resume_says_where_it_began(cluster, user, tmp_path):
+def test_only_the_event_of_a_resume_says_where_it_began(cluster, user_with, tmp_path):
+    user = user_with(filters=RESUMABLE)
     source = tmp_path / "f"
     source.write_text("123456789")
 

@@ -8,7 +8,7 @@ import uuid
 from pathlib import Path
 
 import requests
-from file_server import MOUNTS, SHARE, FileServer
+from file_server import MISSING_OPTIONS, MOUNTS, SHARE, FileServer
 from machines import BED, KEY, PROGRAMS_DISK, Machine, each
 from support.cluster import PROGRAM
 from support.processes import TOOLS, run, soon
@@ -57,6 +57,15 @@ class Node(Machine):
 
     def mount(self, kind):
         self.run(f"mkdir -p {SHARE}; mount {MOUNTS[kind]} {SHARE}")
+
+    def accept_missing_options(self, options):
+        """Sets that key of the storage, whose table is the last one of the configuration."""
+        line = f"accept_missing_options = {json.dumps(options)}\n"
+        self.run(f"sed -i /^accept_missing_options/d {CONFIG}; cat >>{CONFIG}", line)
+
+    def use_share(self, kind):
+        self.mount(kind)
+        self.accept_missing_options(MISSING_OPTIONS.get(kind, []))
 
     def start(self):
         self.run("sync; timeout 400 systemctl start flotilla")
@@ -109,7 +118,7 @@ class Deployment:
             self.make_cluster(kind, nodes)
         elif kind != self.kind:
             self.stop()
-            each(nodes, lambda node: node.mount(kind))
+            each(nodes, lambda node: node.use_share(kind))
             each(nodes, Node.start)
 
         self.kind = kind
@@ -120,7 +129,7 @@ class Deployment:
     def make_cluster(self, kind, nodes):
         each(nodes, Node.install)
         each(nodes, Node.configure)
-        each(nodes, lambda node: node.mount(kind))
+        each(nodes, lambda node: node.use_share(kind))
 
         self.init(nodes[0])
         nodes[0].start()

@@ -12,6 +12,7 @@ MOUNTS = {
     "smb": f"-t cifs //nas/files -o username=smb,password=shares,uid={SERVICE},gid={SERVICE},actimeo=0",
     "careless": "-t nfs nas:/files -o vers=4.2,soft",
 }
+MISSING_OPTIONS = {"careless": ["lookupcache=none", "hard"]}
 # The defaults include sync, root_squash, delegations, and 90 s of lease and of grace. Only the Rust tests use /scratch.
 SETUP = rf"""
 [ ! -e /files ] || exit 0

@@ -19,20 +19,21 @@ def test_the_service_has_no_privilege_on_the_share(bed):
         node.run(f"touch {SHARE}/of-root")
 
 
-def test_another_uids_files_are_renamed_and_replace_nothing(bed):
+def test_another_uids_file_is_renamed_only_by_a_request_that_may_replace(bed):
     folder = bed.add_folder()
     user = bed.add_user("--mount", f"{folder}=/shared")
     Office(bed.server, user).call("for name in a b c d; do printf $name >$name; done")
     sftp = log_in(user)
 
-    sftp.rename("a", "plain")
+    with pytest.raises(OSError, match="use posix-rename"):
+        sftp.rename("a", "plain")
     sftp.posix_rename("b", "posix")
-    sftp.rename("c", "shared/moved")
+    sftp.posix_rename("c", "shared/moved")
     with pytest.raises(OSError):
-        sftp.rename("d", "plain")
+        sftp.rename("d", "posix")
 
-    assert [sftp.read(name) for name in ["plain", "posix", "shared/moved", "d"]] == [b"a", b"b", b"c", b"d"]
-    assert sorted(bed.server.sizes(f"/files/{user}")) == ["d", "plain", "posix"]
+    assert [sftp.read(name) for name in ["a", "posix", "shared/moved", "d"]] == [b"a", b"b", b"c", b"d"]
+    assert sorted(bed.server.sizes(f"/files/{user}")) == ["a", "d", "posix"]
 
 
 def test_another_uids_file_expires(bed):

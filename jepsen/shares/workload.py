@@ -78,9 +78,7 @@ class OfficeTeam(Team):
         first = perform(self.office if turn == 0 else self.clients[0], "upload", name)
         spread = min(first.end - first.start, 2)
 
-        # On NFS, a plain rename of another uid's file checks its target first. So nobody races for that target.
-        targets = [f"{name}-{suffix}" for suffix in ("abc" if turn == 0 else "aab")]
-        steps = self.steps(name, targets, spread)
+        steps = self.steps(name, [f"{name}-{suffix}" for suffix in "aab"], spread)
         if turn == 1:
             steps.append((self.random.uniform(0, spread), self.office, "posix_rename", name, f"{name}-collected"))
         return [first, *race(*steps)]

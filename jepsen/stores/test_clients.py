@@ -6,7 +6,7 @@ import subprocess
 import paramiko
 import pytest
 
-from support.cluster import MIB
+from support.cluster import MIB, RESUMABLE
 from support.processes import run
 
 
@@ -56,7 +56,7 @@ def test_each_client_sends_a_tree_and_fetches_it(name, encrypted, request, user_
 @pytest.mark.parametrize("store, settings", [("s3", {"keep_times": True}), ("azure", {})], indirect=["store"])
 def test_clients_resume_and_times_are_kept(store, settings, user_on, tmp_path, monkeypatch):
     make_tree(tmp_path, monkeypatch)
-    user, whole = user_on(store, settings), (tmp_path / "tree/large").read_bytes()
+    user, whole = user_on(store, settings, filters=RESUMABLE), (tmp_path / "tree/large").read_bytes()
     sftp = user.client()
     sftp.write("openssh", whole[:8 * MIB + 5])
     sftp.write("lftp", whole[:5])

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from support.marks import LONG_TAHOE, MINIO_AND_CEPH
-from support.cluster import MIB, User
+from support.cluster import MIB, RESUMABLE, User
 from support.processes import run, soon
 from support.servers import ok
 from support.sftp_requests import open_like_scp
@@ -28,7 +28,7 @@ def home(request, cluster, name):
 
 @pytest.mark.parametrize("name", ["folder", "vault", "s3", "azure", "swift", LONG_TAHOE, *MINIO_AND_CEPH])
 def test_each_client_finishes_an_interrupted_replacement(name, request, cluster, user_on, tmp_path):
-    user, source = user_on(home(request, cluster, name)), tmp_path / "new"
+    user, source = user_on(home(request, cluster, name), filters=RESUMABLE), tmp_path / "new"
     other = user_on(user.store, place=user.place).client(2)
     (tmp_path / "key.pub").write_text(cluster.public_key)
     curl = ["curl", "-sSk", "-C", "-", "-T", source, "--key", cluster.key, "--pubkey", tmp_path / "key.pub", f"sftp://{user.name}@127.0.0.1:{cluster.ports[1]}/f"]
@@ -48,7 +48,7 @@ def test_each_client_finishes_an_interrupted_replacement(name, request, cluster,
 @pytest.mark.parametrize("name", ["folder", "s3"])
 def test_lftp_retries_by_itself_after_a_kick_a_drain_and_a_kill(name, request, cluster_with, tmp_path):
     cluster, source = cluster_with("sftp.drain_seconds = 0\n[stores]\nallowed_addresses = ['127.0.0.1/32']\n", 1), tmp_path / "new"
-    user = User(cluster, home(request, cluster, name), upload_bandwidth=700)
+    user = User(cluster, home(request, cluster, name), upload_bandwidth=700, filters=RESUMABLE)
     user.client().write("f", b"old")
 
     for cut in [lambda: ok(cluster.rest("DELETE", "connections/" + sessions(user)[0]["connection_id"])), lambda: cluster.restart(0, signal=15), lambda: cluster.restart(0)]:
@@ -63,7 +63,7 @@ def test_lftp_retries_by_itself_after_a_kick_a_drain_and_a_kill(name, request, c
 
 @pytest.mark.parametrize("size", [1000, 3000, 5000])
 def test_lftp_fails_where_its_old_connection_still_seems_alive(size, cluster, user_on, tmp_path):
-    user, source = user_on(cluster.files), tmp_path / "new"
+    user, source = user_on(cluster.files, filters=RESUMABLE), tmp_path / "new"
     source.write_bytes(os.urandom(size))
     user.client().write("f", old := os.urandom(3000))
     held = user.clients[0].open("f", "w", 0)

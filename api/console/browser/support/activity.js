@@ -198,7 +198,7 @@ async function offerHostileAlgorithms(cluster) {
 
 /** @param {Cluster} cluster */
 async function interruptUpload(cluster) {
-  await cluster.command(["user", "update", "billing-export", "--upload-bandwidth=4000"]);
+  await cluster.command(["user", "update", "billing-export", "--upload-bandwidth=4000", "--upload-mode=resumable"]);
   const client = cluster.sftp("billing-export", [`put ${cluster.file(256 * MIB)} invoices.zip`]);
   await until("the upload runs", async () =>
     /MiB/.test(await cluster.command(["session", "list", "--user=billing-export"])),
