@@ -132,7 +132,8 @@ class Losses:
         # FTP's REST gives the offset at the OPEN.
         append_offset = step.offset or None
         name, size = self.last_stats.pop(step.session, ("", None))
-        if name == step.name and isinstance(size, int) and size > 0 and "read" not in step.flags:
+        may_append = "read" not in step.flags and (size != 0 or "creat" in step.flags)
+        if name == step.name and isinstance(size, int) and may_append:
             append_offset = size
 
         handle = Handle(step, self.aliases(step.name), append_offset, replaces="trunc" in step.flags)

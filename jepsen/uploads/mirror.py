@@ -210,6 +210,7 @@ class Mirror:
         if draft and "trunc" in step.flags:
             # A second save begins its own draft. The file exists for its client, who may have left out CREAT.
             step = replace(step, flags=step.flags + ",creat")
+            draft.has_later_save = True
         elif draft and not ((draft.is_overtaken or "symlink" in self.stored.values()) and self.may()):
             answer = self.trial(draft, step)
             self.uploads[step.handle] = draft
@@ -292,8 +293,7 @@ class Mirror:
         if upload.held and keeps_size:
             return Answer()
 
-        # A version without changes need not bring a removed file back.
-        if step.verb == "close" and upload.held and upload.began_as_edit and upload.is_unchanged and self.may():
+        if upload.held and self.may_store_nothing(step, upload) and self.may():
             if not upload.handles:
                 upload.held, upload.state = [], "closed"
             return Answer()
@@ -309,6 +309,14 @@ class Mirror:
             return event.answer if upload.is_overtaken else self.trial(upload, step)
         upload.held.append(step)
         return Answer()
+
+    def may_store_nothing(self, step: Step, upload: Upload) -> bool:
+        # An empty draft need not replace a later save of its session.
+        if step.verb in ["close", "fsync"] and upload.has_later_save and upload.is_overtaken:
+            return self.trial(upload, Step("A", "get", name=upload.name)).value == b""
+
+        # A version without changes need not bring a removed file back.
+        return step.verb == "close" and upload.began_as_edit and upload.is_unchanged
 
     def begin_draft(self, step: Step, upload: Upload) -> None:
         """Holds an append or an overlay from its first change. Any other handle on a stored file is an edit."""
@@ -365,6 +373,8 @@ class Mirror:
             self.replay(upload, self.reference)
 
         upload.held = []
+        # Writes from the start of an empty file go on as an append, unless the client has set a size.
+        upload.appends |= upload.may_become_edit and upload.began_empty
         if upload.continues:
             upload.continues.is_completed = True
         if upload.is_whole or upload.continues:

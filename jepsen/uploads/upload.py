@@ -62,6 +62,8 @@ class Upload:
     was_guarded: bool = False
     # The length of an unfinished upload that the session was given before the OPEN.
     promised_size: int | None = None
+    # Whether its session has opened the name with TRUNC again.
+    has_later_save: bool = False
     # Whether the handle has got a write or a size.
     has_begun: bool = False
     # The offset of the first write, the end of the last, and whether each began where the one before had ended.
