@@ -20,9 +20,10 @@ class Office:
         self.sftp.rename(f"/in/{name}", f"/done/{name}")
 
 
-def test_writers_follow_a_rename_within_a_file_system(cluster):
+def test_writers_in_place_follow_a_rename_within_a_file_system(cluster):
     office = Office(cluster)
-    file = office.partner.open("/shared/orders", "a", 0)
+    file = office.partner.open("/shared/orders", "r+", 0)
+    file.seek(1)
     with open(office.inbox.path / "export", "wb", 0) as job:
         job.write(b"1")
         office.rename()
@@ -32,6 +33,15 @@ def test_writers_follow_a_rename_within_a_file_system(cluster):
     office.partner.finish(file)
     assert [(office.done.path / name).read_bytes() for name in ["orders", "export"]] == [b"12", b"12"]
     assert office.inbox.files() == {}
+
+
+def test_an_append_stays_at_its_name_when_the_file_is_renamed(cluster):
+    office = Office(cluster)
+    file = office.partner.open("/shared/orders", "a", 0)
+    office.rename()
+    file.write(b"2")
+    office.partner.finish(file)
+    assert [(share.path / "orders").read_bytes() for share in [office.done, office.inbox]] == [b"1", b"2"]
 
 
 def test_the_charge_moves_with_the_file_there_and_back(cluster):

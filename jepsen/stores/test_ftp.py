@@ -78,7 +78,9 @@ def test_listings_show_a_renamed_file_with_its_name_size_and_date(user):
 
 def test_allo_changes_no_content_and_appe_appends_where_the_store_can(user):
     ftp, content = user.ftp(), LARGE[:70_000]
-    for name, verb, announced in [("more", "STOR", PART + 1), ("less", "STOR", 10), ("f", "APPE", MIB)]:
+    ftp.voidcmd(f"ALLO {PART + 1}")
+    assert refusal(ftp.write, "more", content) == "426"
+    for name, verb, announced in [("less", "STOR", 10), ("f", "APPE", MIB)]:
         ftp.voidcmd(f"ALLO {announced}")
         ftp.write(name, content, verb)
         assert ftp.read(name) == content
@@ -89,7 +91,7 @@ def test_allo_changes_no_content_and_appe_appends_where_the_store_can(user):
     else:
         assert refusal(ftp.write, "f", b"tail", "APPE") == "502"
     assert ftp.read("f") == content
-    user.assert_holds({"more": 70_000, "less": 70_000, "f": len(content)})
+    user.assert_holds({"less": 70_000, "f": len(content)})
 
 
 def test_an_interrupted_upload_stores_nothing_and_its_retry_stores_all(user, tmp_path):
