@@ -20,6 +20,12 @@ STORAGES = ["folder", "encrypted", "s3"]
 STORES = ["s3", "like_aws", "minio", "ceph_s3", "azure", "swift", "ceph_swift", "tahoe"]
 
 
+def on_storages(in_gate):
+    """Runs a test on each storage. Those that are not `in_gate` run only with `-m long`, to keep the gate short."""
+    storages = [pytest.param(name, marks=[] if name in in_gate else [pytest.mark.long]) for name in STORAGES]
+    return pytest.mark.parametrize("storage", storages)
+
+
 def assert_none(outcomes):
     if text := "\n".join(map(str, outcomes)):
         pytest.fail(text, pytrace=False)
@@ -92,7 +98,7 @@ def test_the_default_mode_joins_no_new_export_to_an_interrupted_one(site_for):
     assert_stored(play_all(site_for(DEFAULT_MODE), scenarios))
 
 
-@pytest.mark.parametrize("storage", STORAGES)
+@on_storages(in_gate=["folder"])
 def test_a_collector_removes_no_bytes_that_it_has_not_got(site_for, storage):
     scenarios = [
         Scenario(name, old_file="equal", trouble=trouble, moment="early")
@@ -131,7 +137,7 @@ def test_a_retry_after_a_silent_loss_stores_its_file_or_fails(site_for):
     assert_stored(one for one in outcomes if one.scenario.name == "sftp reput")
 
 
-@pytest.mark.parametrize("storage", STORAGES)
+@on_storages(in_gate=["encrypted", "s3"])
 def test_overlapping_appends_lose_no_record(site_for, storage):
     scenarios = [
         Scenario(name, old_file=size, trouble="overlap", moment="close")
@@ -142,7 +148,7 @@ def test_overlapping_appends_lose_no_record(site_for, storage):
     assert_stored(play_all(site_for(DEFAULT_MODE, storage), scenarios))
 
 
-@pytest.mark.parametrize("storage", STORAGES)
+@on_storages(in_gate=["folder", "encrypted"])
 def test_an_append_at_an_offset_costs_no_other_append_its_record(site_for, storage):
     scenarios = [
         Scenario(name, old_file=size, trouble="overlap", moment="close", rival_name=rival_name)
