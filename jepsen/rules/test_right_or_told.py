@@ -108,7 +108,8 @@ def test_a_collectors_own_append_makes_no_other_record_known(anywhere):
     collector.remove("f")
 
 
-def test_a_collector_gets_each_record_of_busy_partners_once(user_with, aside):
+@pytest.mark.parametrize("words", [["remove", "log"], ["posix_rename", "log", "done"]])
+def test_a_collector_gets_each_record_of_busy_partners_once(user_with, aside, words):
     office = user_with()
     partner = user_with(place=office.place)
     collector = office.client(2)
@@ -124,7 +125,7 @@ def test_a_collector_gets_each_record_of_busy_partners_once(user_with, aside):
     def collect():
         with contextlib.suppress(OSError):
             content = collector.read("log")
-            collector.remove("log")
+            getattr(collector, words[0])(*words[1:])
             collected.extend(content.split())
 
     senders = [aside(send, number) for number in range(4)]
@@ -132,7 +133,7 @@ def test_a_collector_gets_each_record_of_busy_partners_once(user_with, aside):
         collect()
     collect()
 
-    assert collector.listdir() == []
+    assert collector.listdir() == words[2:]
     assert sorted(collected) == sorted(record for sender in senders for record in sender.result())
 
 
@@ -240,6 +241,16 @@ def test_one_of_two_jobs_gets_a_lock_and_its_bytes_appear_at_close(anywhere, asi
 
         lock.sftp.finish(lock)
         assert loser.read(name) == b"pid"
+
+
+def test_a_collector_does_not_rename_an_exclusive_creation_that_is_still_open(user):
+    partner, collector = user.client(0), user.client(1)
+    with partner.open("order", "wx", 0) as file:
+        file.write(b"data")
+        assert collector.read("order") == b""
+
+        with pytest.raises(OSError, match="being written"):
+            collector.rename("order", "done")
 
 
 def test_a_cut_exclusive_creation_shows_none_of_its_bytes(anywhere):

@@ -284,6 +284,11 @@ pub trait Root: Send + Sync + 'static {
     fn stays_missing(&self) -> bool {
         false
     }
+    /// Keeps [`StagedUpload::lock_target`] from succeeding for the file at `path`, until the result is dropped. Fails with
+    /// [`VfsError::BeingWritten`] if another holds that lock. Returns `None` if the file cannot be locked at all.
+    async fn keep_unchanged(&self, _path: &[u8], _guard: &GuardRef) -> VfsResult<Option<Arc<dyn File>>> {
+        Ok(None)
+    }
     /// Returns whether one of `writers` is known to have the regular file at `path` open for writing in place.
     async fn has_writer(&self, _path: &[u8], _writers: Writers, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(false)

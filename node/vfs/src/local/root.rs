@@ -95,6 +95,12 @@ impl Root for LocalRoot {
         self.current.stays_missing()
     }
 
+    async fn keep_unchanged(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Arc<dyn File>>> {
+        let (root, path, guard) = owned_args(self, path, guard);
+        let locked = self.io().run_blocking(move || root.get(&guard)?.keep_unchanged(&path, &guard)).await?;
+        Ok(locked.map(|file| Arc::new(file) as Arc<dyn File>))
+    }
+
     async fn has_writer(&self, path: &[u8], writers: Writers, guard: &GuardRef) -> VfsResult<bool> {
         let (root, path, guard) = owned_args(self, path, guard);
         self.io().run_blocking(move || root.get(&guard)?.has_writer(&path, writers, &guard)).await

@@ -9,6 +9,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::Arc;
 
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
@@ -17,7 +18,6 @@ use rustix::io::Errno;
 
 use crate::{FileKind, GuardRef, VfsError, VfsResult, Writers};
 
-use super::aside;
 use super::file::LocalFile;
 use super::fs_kind::FsKind;
 use super::internal_dir::is_internal;
@@ -26,10 +26,11 @@ use super::root::OpenRoot;
 use super::stage::Target;
 use super::system::{Identity, attempt, descriptor_path, identity, kind, stat_of, statx_mask};
 use super::temporary_names::is_temporary;
+use super::{Shared, aside};
 
 /// The offset from which writers choose their byte. Locks on the content end here.
 pub(super) const FIRST_MARK: i64 = 1 << 62;
-/// The byte that is locked while a file's next version is published. It lies behind all marks.
+/// The byte that is locked while a file's next version is published, or an append is copied into it. It lies behind all marks.
 const VERSION_LOCK: i64 = FIRST_MARK + (1 << 32);
 /// The number of other programs' descriptors after which the search gives up.
 const MAX_DESCRIPTORS: usize = 200_000;
@@ -78,18 +79,36 @@ impl Target {
             return Ok(None);
         };
 
-        match set_lock(&file, libc::F_WRLCK, VERSION_LOCK, 1) {
-            Ok(()) => {}
-            Err(Errno::WOULDBLOCK | Errno::ACCESS) => return Err(VfsError::BeingWritten),
-            Err(_) => return Ok(None),
-        }
-
-        let inode = identity(&stat_of(guard, &file)?).inode;
-        Ok(Some(LocalFile::new(shared.clone(), file, inode, None)))
+        take_version_lock(shared, file, libc::F_WRLCK, guard)
     }
 }
 
+fn take_version_lock(
+    shared: &Arc<Shared>,
+    file: OwnedFd,
+    kind: libc::c_int,
+    guard: &GuardRef,
+) -> VfsResult<Option<LocalFile>> {
+    match set_lock(&file, kind, VERSION_LOCK, 1) {
+        Ok(()) => {}
+        Err(Errno::WOULDBLOCK | Errno::ACCESS) => return Err(VfsError::BeingWritten),
+        Err(_) => return Ok(None),
+    }
+
+    let inode = identity(&stat_of(guard, &file)?).inode;
+    Ok(Some(LocalFile::new(shared.clone(), file, inode, None)))
+}
+
 impl OpenRoot {
+    /// The lock is one for reading, so that neither [`Self::has_writer`] nor inotify takes its holder for a writer.
+    pub(super) fn keep_unchanged(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<LocalFile>> {
+        match self.resolve(path, Access::Names, guard)?.open(OFlags::RDONLY, Mode::empty(), guard) {
+            Ok(file) => take_version_lock(&self.shared, file, libc::F_RDLCK, guard),
+            Err(VfsError::Denied) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     pub(super) fn has_writer(&self, path: &[u8], writers: Writers, guard: &GuardRef) -> VfsResult<bool> {
         let resolved = self.resolve(path, Access::Names, guard)?;
         let found = resolved.stat(guard)?;

@@ -69,8 +69,7 @@ impl InPlaceFile {
         }
 
         self.mount.session.note_closed(self.number);
-        let transfer = Transfer::new(self.transfer.path().clone(), self.transfer.folder().cloned());
-        Some((transfer, self.handle.lock().take()?))
+        Some((self.transfer.for_draft(), self.handle.lock().take()?))
     }
 
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), FileError> {

@@ -40,8 +40,9 @@ pub(crate) struct Transfer {
     sent: Option<Mutex<SentBytes>>,
     /// That file's attributes, until its first byte is sent.
     unread: Mutex<Option<FileStat>>,
-    /// Whether that file had changed since the session's download. An edit does not make that change known.
-    has_unseen_base: bool,
+    /// The size up to which that file holds only what the session knows, before the handle's own bytes. It is missing
+    /// if the file had changed since the session's download, because an edit does not make that change known.
+    known_size: Option<u64>,
     /// Whether the handle only reads an empty file. That is a download, although no byte is sent.
     fetches_empty_file: bool,
     is_read_only: bool,
@@ -74,7 +75,7 @@ impl Transfer {
             started: Instant::now(),
             sent: None,
             unread: Mutex::default(),
-            has_unseen_base: false,
+            known_size: None,
             fetches_empty_file: false,
             is_read_only: false,
             has_changed: AtomicBool::new(false),
@@ -133,9 +134,16 @@ impl Transfer {
         Transfer { sent: Some(sent.into()), unread: Some(stat.clone()).into(), ..self }
     }
 
-    /// Like [`Self::of_file`], for a handle that may write.
-    pub fn changing(self, mount: &Mount, stat: &FileStat) -> Self {
-        Transfer { has_unseen_base: mount.has_changed_since_download(&self.path, stat), ..self.of_file(stat) }
+    /// Like [`Self::of_file`], for a handle that may write. Only an append's growth tells others' bytes from its own.
+    pub fn changing(self, mount: &Mount, stat: &FileStat, appends: bool) -> Self {
+        let size = if appends { stat.size } else { u64::MAX };
+        let known_size = (!mount.has_changed_since_download(&self.path, stat)).then_some(size);
+        Transfer { known_size, ..self.of_file(stat) }
+    }
+
+    /// Returns a new transfer for the draft that takes the place of this unused handle.
+    pub fn for_draft(&self) -> Self {
+        Transfer { known_size: self.known_size, ..Transfer::new(self.path.clone(), self.folder.clone()) }
     }
 
     /// Like [`Self::of_file`], for a handle that cannot write.
@@ -321,12 +329,11 @@ impl Transfer {
     /// Records the stored file as known to its writer, unless it may hold another job's bytes that nobody has fetched.
     fn note_known_version(&self, mount: &Mount, path: &VPath, stored: &FileStat) {
         let written = self.written.load(Ordering::Relaxed);
-        let opened_size = self.sent_bytes().map(|opened| opened.size);
-        let is_new = !self.is_edit() && opened_size.is_none();
+        let is_new = !self.is_edit() && self.sent.is_none();
 
         if is_new || stored.size <= written {
             mount.note_seen(stored);
-        } else if !self.has_unseen_base && stored.size - written <= opened_size.unwrap_or(0) {
+        } else if Some(stored.size - written) <= self.known_size {
             mount.note_edited(path, stored);
         }
     }

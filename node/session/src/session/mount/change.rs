@@ -93,6 +93,10 @@ impl ReadOnly<dyn Root> {
         self.0.stays_missing()
     }
 
+    pub async fn keep_unchanged(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<ReadOnly<dyn File>>> {
+        Ok(self.0.keep_unchanged(path, guard).await?.map(ReadOnly::new))
+    }
+
     pub async fn has_writer(&self, path: &[u8], writers: Writers, guard: &GuardRef) -> VfsResult<bool> {
         self.0.has_writer(path, writers, guard).await
     }

@@ -48,7 +48,7 @@ pub(crate) async fn open(
         target.stored().await?
     };
     let (transfer, is_new) = (Transfer::new(path.clone(), rights.reached()), flags.create && flags.exclusive);
-    let transfer = if is_new { transfer.creating() } else { transfer.changing(mount, &base) };
+    let transfer = if is_new { transfer.creating() } else { transfer.changing(mount, &base, flags.append) };
     if flags.write {
         let upload = target.version(&base).await?;
         if is_new {

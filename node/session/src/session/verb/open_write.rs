@@ -21,6 +21,9 @@ use crate::session::resume::Found;
 use crate::session::upload::stage::NEW_FILE_MODE;
 use crate::session::upload::{AppendTurn, Opened, Turn, version};
 
+/// The number of times that an append begins its OPEN again, because a collector has taken the file that it had found.
+const MAX_REPEATS: usize = 4;
+
 pub(super) async fn run(
     mount: &Mount,
     work: &Work,
@@ -35,6 +38,23 @@ pub(super) async fn run(
         return Ok(joined);
     }
 
+    let may_repeat = flags.create && flags.append && mount.edits_in_place();
+    let mut repeats = if may_repeat { MAX_REPEATS } else { 0 };
+    loop {
+        match open(mount, work, path.clone(), flags, attributes).await {
+            Err(FileError::NotFound) if repeats > 0 => repeats -= 1,
+            opened => return opened,
+        }
+    }
+}
+
+async fn open(
+    mount: &Mount,
+    work: &Work,
+    path: VPath,
+    mut flags: OpenFlags,
+    attributes: SetStat,
+) -> Result<Arc<dyn OpenFile>, FileError> {
     let turn = Box::pin(append_turn(mount, work, &path, flags)).await?;
     let change = mount.begin_change(work).await?;
     let Existing { kind, stored, lookup } = existing(mount, work, &path, flags).await?;
@@ -277,6 +297,7 @@ async fn in_place(
     let file = opened.map_err(|error| mount.failure(error))?;
     let target = mount.target_unless_same(&path, file.real_path());
     let (file, stat) = mount.note_inode_and_stat(change, file).await?;
-    let transfer = Transfer::new(path, rights.reached()).editing(true).changing(mount, &stat).leading_to(target);
+    let transfer =
+        Transfer::new(path, rights.reached()).editing(true).changing(mount, &stat, flags.append).leading_to(target);
     Ok(InPlaceFile::open(mount.clone(), (file, stat), transfer, flags.read, Some(flags.append), handle))
 }

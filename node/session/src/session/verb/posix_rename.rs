@@ -53,12 +53,14 @@ async fn rename_stored(
     }
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
-    let seen = take::prepare(mount, work, from).await?;
+    let taking = take::prepare(mount, work, from).await?;
     if from != to {
         mount.keep_before_rename(work, to).await?;
         mount.resumes().forget_left_notes(work, to).await?;
     }
-    if let Err(failure) = replace(mount, &change, rights, [from, to], seen.as_ref(), replaced).await {
+    let renamed = replace(mount, &change, rights, [from, to], taking.seen.as_ref(), replaced).await;
+    drop(taking);
+    if let Err(failure) = renamed {
         return Err(mount.resumes().explain(work, from, failure).await);
     }
     if from != to {

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::{FileVerb, Permission};
-use flotilla_vfs::{FileStat, VfsError};
+use flotilla_vfs::{File, FileStat, VfsError};
 
 use super::take;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
 use crate::session::Session;
-use crate::session::mount::{Change, Claim, Mount};
+use crate::session::mount::{Change, Claim, Mount, ReadOnly};
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError> {
     let (mount, path) = session.resolve_source(path).await?;
@@ -28,12 +28,12 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError>
     }
 
     let change = mount.begin_change(&work).await?;
-    let seen = take::prepare(&mount, &work, &path).await?;
+    let taking = take::prepare(&mount, &work, &path).await?;
     mount.keep_before_removal(&work, &path).await?;
     let is_hooked = mount.config().actions.as_ref().is_some_and(|actions| actions.on.contains("delete"));
     let found = if is_hooked { mount.root.stat(path.as_bytes(), false, &rights.guard()).await.ok() } else { None };
-    let removed = match &seen {
-        Some(seen) => remove_seen(&mount, &change, &rights, &path, seen).await,
+    let removed = match &taking.seen {
+        Some(seen) => remove_seen(&mount, &change, &rights, &path, seen, taking.lock).await,
         None => remove_any(&mount, &change, &rights, &path).await,
     };
     drop(change);
@@ -68,10 +68,15 @@ async fn remove_seen(
     rights: &Arc<RightsGuard>,
     path: &VPath,
     seen: &FileStat,
+    lock: Option<ReadOnly<dyn File>>,
 ) -> Result<(), FileError> {
     mount.authorize_resolved(change, &path.parent(), &[Permission::DeleteFiles]).await?;
     let is_removed = match Claim::take(mount, change, path, seen).await {
-        Ok(claim) => claim.remove().await?,
+        Ok(claim) => {
+            // A share would keep an open file under a temporary name.
+            drop(lock);
+            claim.remove().await?
+        }
         Err(FileError::NotFound) => false,
         // A full storage has no room for the side name, and a file that lends its quota gets none. The collector must
         // still be able to make room.

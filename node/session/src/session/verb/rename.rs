@@ -33,16 +33,16 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
-    let seen = take::prepare(mount, work, from).await?;
+    let taking = take::prepare(mount, work, from).await?;
     let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
-        ObjectRename { mount, change: &change, objects, replaces: false, seen: seen.as_ref() }
+        ObjectRename { mount, change: &change, objects, replaces: false, seen: taking.seen.as_ref() }
             .run(from, to, &rights)
             .await
     } else {
         let (durability, guard) = (mount.config().durability, RenameGuard::guard(mount, &change, rights));
         let renamed = root.rename(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
-        drop(guard);
+        drop((guard, taking));
         report_if_moved(&renamed, (mount, from), (mount, to)).await;
         renamed.map_err(|error| mount.failure(error))
     };

@@ -42,12 +42,14 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
         return Ok(());
     }
 
-    let seen = super::take::prepare(source.mount, &work, source.path).await?;
-    let file = seen.as_ref().unwrap_or(file);
+    let taking = super::take::prepare(source.mount, &work, source.path).await?;
+    let file = taking.seen.as_ref().unwrap_or(file);
     if target.found.is_some() {
         target.mount.keep_before_rename(&work, target.path).await?;
     }
-    match direct::run(&source, file, &target, replaces).await {
+    let renamed = direct::run(&source, file, &target, replaces).await;
+    drop(taking.lock);
+    match renamed {
         Err(FileError::Storage(VfsError::CrossDevice)) => copy(&source, file, &target, replaces).await?,
         renamed => renamed?,
     }

@@ -39,9 +39,14 @@ impl Upload {
         change: &Change<'_>,
         phase: &mut Phase,
     ) -> Result<(), FileError> {
-        let locked = self.lock_arrival(mount, change).await?;
+        let mut locked = self.lock_arrival(mount, change).await?;
         let arrival = self.at_name(mount, change).await?;
         self.check_base(arrival.as_ref())?;
+
+        // The file may have appeared just now.
+        if locked.is_none() && arrival.is_some() {
+            locked = self.lock_arrival(mount, change).await?;
+        }
 
         let Some(arrival) = arrival else { return Ok(()) };
         let path = VPath::from_storage(self.target().1);
