@@ -221,7 +221,7 @@ fn is_resume(flags: Flags, name: NameState, start: Start) -> bool {
         (_, ResumeStyle::Plain) => is_plain_resume,
         (_, ResumeStyle::WithCreate) => is_resume_with_create,
         (_, ResumeStyle::Either) => is_plain_resume || is_resume_with_create,
-        // After a cut, the handle shows the size of the draft.
+        // After a cut, the handle shows the draft's size. The client then goes on from there, not from the old file's end.
         (_, ResumeStyle::ByHandle) => !flags.create && !matches!(name.draft, Draft::Cut(_)),
     }
 }

@@ -149,7 +149,7 @@ pub struct Engine {
     assembler: Assembler,
     /// The version in the client's INIT, once that has arrived.
     version: Option<u32>,
-    /// The longest WRITE that the channel has announced, once the client has asked for it.
+    /// The write length that the client has been told. An upload of only such WRITEs seems interrupted.
     write_length: Option<usize>,
     has_got_real_path: bool,
 }

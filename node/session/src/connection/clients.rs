@@ -28,7 +28,7 @@ pub enum Habit {
     AnnouncesTooMuch,
     /// It ignores a refused CLOSE, but fails if the channel ends instead.
     IgnoresClose,
-    /// It sends EOF only when its script closes the client in order. Such scripts often leave their files open.
+    /// It sends EOF when its script closes the client, and not when it is killed. Scripts often leave their files open.
     ClosesByEof,
     /// It doubles the byte 255 in FTP's names, as Telnet asks.
     DoublesIac,

@@ -22,7 +22,7 @@ use super::{
 
 pub(super) struct EngineCore {
     pub files: Arc<dyn Files>,
-    /// Set at INIT, whose version helps to tell clients apart.
+    /// Set at the first request after INIT, whose version helps to tell clients apart.
     pub channel: OnceLock<ChannelId>,
     pub out: Arc<dyn ReplySink>,
     pub config: Config,

@@ -93,7 +93,7 @@ async fn open(
     first_change::watch(mount, opened, flags, found.state).await
 }
 
-/// Returns whether the handle may add to a file by a version, so that it must wait for other appends.
+/// Returns whether the handle may append where that rewrites the whole file. Two such appends at once would lose one.
 fn may_queue(mount: &Mount, flags: OpenFlags) -> bool {
     !flags.truncate && !flags.exclusive && flags.whole.is_none() && !mount.edits_in_place()
 }

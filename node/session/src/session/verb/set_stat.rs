@@ -49,7 +49,7 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
     Ok(())
 }
 
-/// Returns the new version, if the file is in a store and has got one.
+/// Returns the new version of a file in a store. Without it, the session's own change would block its REMOVE.
 async fn change_stored(
     mount: &Mount,
     work: &Work,

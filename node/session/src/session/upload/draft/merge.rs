@@ -43,7 +43,7 @@ impl Upload {
         let arrival = self.at_name(mount, change).await?;
         self.check_base(arrival.as_ref())?;
 
-        // The file may have appeared just now.
+        // A file that has appeared since the first try would get the record without its lock.
         if locked.is_none() && arrival.is_some() {
             locked = self.lock_arrival(mount, change).await?;
         }
@@ -164,7 +164,7 @@ async fn take_back(
     old_size: u64,
     written: RangeInclusive<u64>,
 ) {
-    // A forced end of the session may be the very cause.
+    // The session's own guard would stop this cleanup if a forced end has caused the failure.
     let guard = mount.session.lease_guard();
     let Ok(found) = stored.file.fstat(&guard).await else { return };
     if found.size <= old_size || !written.contains(&(found.size - old_size)) {
