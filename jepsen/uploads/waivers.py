@@ -104,7 +104,9 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
 
 
 def may_have_changed(step: Step, mirror: Mirror) -> bool:
-    is_current = (user_of(step.session), step.name) in mirror.current
+    # A file that is open in place can change at any moment.
+    has_writer = any(one.handles and not one.held and one.session != step.session for one in mirror.at(step.name))
+    is_current = (user_of(step.session), step.name) in mirror.current and not has_writer
     return (step.session, step.name) in mirror.fetched and not is_current
 
 
