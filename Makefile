@@ -70,7 +70,7 @@ fix:             ## apply automatic formatting and lint fixes
 
 # Each entry is a program or a file, and the Debian package that provides it.
 TEST_NEEDS = sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp \
-  sshfs:sshfs fusermount3:fuse3 psftp:putty-tools curl:curl php:php-cli \
+  /usr/share/java/jsch.jar:libjsch-java sshfs:sshfs fusermount3:fuse3 psftp:putty-tools curl:curl php:php-cli \
   /usr/share/php/phpseclib3/autoload.php:php-phpseclib3 haproxy:haproxy /usr/sbin/nginx:nginx-light wget:wget \
   unzip:unzip faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata \
   memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace shellcheck:shellcheck \
@@ -240,7 +240,7 @@ test-stores: test-needs test-programs ## nodes on SeaweedFS, MinIO, Ceph, Azurit
 	jepsen/pytest.sh stores $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 lint-java:
-	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
+	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java jepsen/clients/JschAppend.java
 
 test-ftp: test-needs lint-java test-programs ## FTP and FTPS with curl, lftp and ftplib (a minute)
 	jepsen/pytest.sh ftp $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
