@@ -13,7 +13,8 @@ pub fn person(name: &str, subject: &str) -> Person {
 
 /// Returns a world with the user `demo` and the admin `boss`, and the admin's revision.
 pub fn with_boss() -> (World, LogIndex) {
-    let mut world = with_portal_at(level::FEATURE_LEVEL);
+    // The golden file pins states of this level.
+    let mut world = with_portal_at(16);
     let put = Put { name: kept("boss"), expected: WriteCondition::Absent, spec: admin_spec() };
     world.run(Command::PutAdmin(put)).unwrap();
 

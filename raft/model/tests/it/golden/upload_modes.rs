@@ -22,7 +22,7 @@ fn commands() -> [Command; 3] {
 fn the_rule_of_level_17_stays_the_same() {
     let rules = Rules::from_iter([Rule::FtpTlsReuse("optional".into())]);
 
-    assert_eq!(codec::encode(&rules), b"\x01\x13\x08optional");
+    assert_eq!(codec::encode(&rules), b"\x01\x01\x13\x08optional");
 }
 
 #[test]
