@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from support.cluster import MIB, PASSPHRASE, PROGRAM, User
+from support.cluster import MIB, PASSPHRASE, PROGRAM, RESUMABLE, User
 from support.processes import CommandFailed, run, soon
 from support.servers import ok, plain
 
@@ -59,7 +59,7 @@ def test_clients_resume_and_keep_times(vault, s3, user_on, tmp_path):
     whole = os.urandom(40 * MIB)
     (tmp_path / "f").write_bytes(whole)
     os.utime(tmp_path / "f", (1e9, 1e9))
-    for user in [user_on(vault), user_on(s3, {"keep_times": True}, encrypted=True, direct=True)]:
+    for user in [user_on(vault, filters=RESUMABLE), user_on(s3, {"keep_times": True}, encrypted=True, direct=True, filters=RESUMABLE)]:
         user.client().write("f", whole[:30 * MIB + 5])
         user.cluster.sftp(user.name, f"put -ap {tmp_path / 'f'}\nput -p {tmp_path / 'f'} g")
         for entry in user.clients[0].listdir_attr():

@@ -113,7 +113,7 @@ def test_an_interrupted_append_changes_nothing_and_can_be_repeated(user):
     ftp = user.ftp()
     ftp.write("f", b"head")
     interrupt(ftp, "APPE f", b" ta")
-    assert ftp.size("f") == 4
+    assert user.ftp().size("f") == 4
     ftp.write("f", b" tail", "APPE")
     assert ftp.read("f") == b"head tail"
 

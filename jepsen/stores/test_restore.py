@@ -126,6 +126,7 @@ def test_a_drill_leaves_the_files_and_uploads_of_production_alone(s3, new_site, 
 
 def test_old_uploads_in_a_folder_stay_until_removals_are_allowed(new_site, tmp_path):
     site = new_site()
+    site.cli("user", "update", "demo", "--upload-mode", "resumable")
     site.save()
     internal = site.files.folder / ".flotilla"
 
