@@ -43,6 +43,7 @@ verdicts() {
   says '^3$' eval 'ls $D | wc -l'
   soon counts 3000 3
   cat f f >longer
+  flotilla user update demo --upload-mode resumable
   refused denied sftp n3 'reput longer old'
   refused denied scp longer n3:old
   cmp f "$D/old"
