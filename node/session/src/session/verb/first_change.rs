@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_drafts::{Action, LastSize, NameState, Refusal, Start, decide, depends_on_start};
+use flotilla_drafts::{Action, Draft, LastSize, NameState, Refusal, Start, decide, depends_on_start};
 use flotilla_macros::async_impl;
 use flotilla_vfs::{FileStat, SetStat};
 use parking_lot::Mutex;
@@ -98,6 +98,8 @@ impl FirstChange {
     async fn note_look(&self) {
         if let Decision::Pending(name) = &mut *self.decision.lock().await
             && name.last_size == LastSize::None
+            // paramiko asks before each append, which a restore would otherwise refuse for a day.
+            && name.draft != Draft::Unknown
         {
             name.last_size = LastSize::Fits;
         }
