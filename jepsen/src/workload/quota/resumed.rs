@@ -10,6 +10,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::{Client, PRIVATE_FOLDER, STEP, Session, World, at, ssh};
+use crate::admin::AdminRequest;
 use crate::check::archive::UNANSWERED;
 use crate::client::Sftp;
 use crate::client::ftps::Ftps;
@@ -135,7 +136,14 @@ pub(super) async fn remove_kept(world: &World, user: &str, login: &str) -> Resul
         for path in ["", PRIVATE_FOLDER].map(|folder| at(user, &format!("{folder}/{name}"))) {
             if !world.fleet.files().join(format!("{user}{path}")).exists() {
                 ssh::remove(&session, &path, STEP).await;
+                continue;
             }
+
+            // A REMOVE would take the stored file too.
+            let path =
+                &format!("/api/v2/uploads/{login}/{}", upload["id"].as_str().context("a kept upload has no id")?);
+            let removal = AdminRequest { method: "DELETE", path, ..AdminRequest::default() };
+            world.fleet.admin(1).call(removal, STEP).await.map_err(|error| anyhow::anyhow!("{path}: {error}"))?;
         }
     }
     session.leave().await;
