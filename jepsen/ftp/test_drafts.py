@@ -425,9 +425,11 @@ def test_an_append_by_offset_to_an_empty_file_keeps_a_later_append(user):
     file = open_like_scp(user.client(), "log")
     file.write(b"one\n")
     user.client().write("log", b"two\n", "a")
-    file.sftp.finish(file)
+    # `scp` sends the same requests for a whole file, which must not be joined to the other record.
+    with pytest.raises(OSError, match="changed by another"):
+        file.sftp.finish(file)
 
-    assert (user.home / "log").read_bytes() == b"one\ntwo\n"
+    assert (user.home / "log").read_bytes() == b"two\n"
 
 
 @pytest.mark.parametrize("new", [b"n", b"new and longer"])

@@ -138,11 +138,13 @@ def test_a_part_that_the_old_default_has_kept_is_finished_under_the_new_one(tmp_
 
         node.configure(0, "")
         node.restart(0)
-        assert "whole" in check(new)[0]
 
         new.curl("f", "-C", "-", "-T", source)
         node.sftp(replacing.name, f"reput {source} f")
         assert [(user.home / "f").read_text() for user in [new, replacing]] == ["123456789"] * 2
+
+        source.write_bytes(bytes(20))
+        pytest.raises(CommandFailed, node.sftp, new.name, f"reput {source} f")
 
 
 @pytest.mark.parametrize("has_old_file", [False, True])
