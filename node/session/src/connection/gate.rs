@@ -118,6 +118,11 @@ impl Gate {
 
     /// Unregisters a hook that resets a socket. If the gate is just being closed, first waits until the hook has run.
     pub fn remove_abort(&self, AbortId(index): AbortId) {
+        // A socket's own task may see the lease's end first. An orderly close would then deliver the queued data.
+        if self.lease_is_over() {
+            self.cut(EndReason::LeaseLost);
+        }
+
         let _no_cut_runs = self.sending.lock();
         self.aborts.lock()[index] = None;
     }

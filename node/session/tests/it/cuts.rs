@@ -170,6 +170,22 @@ async fn the_end_of_the_lease_resets_connections_by_itself() {
     assert!(aborted.load(Ordering::SeqCst));
 }
 
+#[tokio::test]
+async fn a_socket_that_is_dropped_right_after_the_end_of_the_lease_is_reset() {
+    let house = House::build().await;
+    house.create("demo", |_| {});
+    let admitted = house.session("demo").await;
+    let gate = admitted.session().connection().gate();
+    let aborted = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&aborted);
+    let hook = gate.add_abort(Box::new(move || flag.store(true, Ordering::SeqCst)));
+
+    house.clock.pass(Duration::from_secs(6));
+    gate.remove_abort(hook);
+
+    assert!(aborted.load(Ordering::SeqCst), "broken promise P3: the connection ended in order");
+}
+
 #[test]
 fn a_cut_waits_for_the_write_under_way_and_no_write_starts_after_it_returned() {
     let gate = Gate::new();
