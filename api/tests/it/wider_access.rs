@@ -7,9 +7,7 @@ use serde_json::{Value, json};
 use crate::fixture::Server;
 
 /// The changes that need no warning although their reverse ends sessions, as positions in the field's values.
-const EXCEPTIONS: [(&str, usize, usize); 5] = [
-    // The log does not know a node's setting, so every change ends sessions unless it makes the reuse optional.
-    ("ftp_tls_reuse", 1, 0),
+const EXCEPTIONS: [(&str, usize, usize); 4] = [
     // A new mount lifts no restriction.
     ("virtual_folders", 0, 1),
     // Any other subpath ends sessions, also a wider one. So this change is the narrowing one.

@@ -122,7 +122,9 @@ fn narrows_rule(rule: &Rule, before: &Rules, after: &Rules) -> bool {
         Rule::RequireFtpTls(is_required) => !before.require_ftp_tls && *is_required,
         Rule::CheckedBy(directory) => before.checked_by != *directory,
         Rule::FtpDataAddresses(ranges) => lacks(ranges, &before.ftp_data_addresses),
-        Rule::FtpTlsReuse(reuse) => before.ftp_tls_reuse != *reuse && reuse != "optional",
+        Rule::FtpTlsReuse(reuse) => {
+            before.ftp_tls_reuse != *reuse && (before.ftp_tls_reuse == "optional" || reuse == "required")
+        }
         // This arm also covers the rights that `web_client` denies.
         Rule::Portal(_) => {
             before.portal_rights().any(|right| !after.portal_allows(right))
