@@ -1,6 +1,7 @@
 """Tests what each TLS mode demands, session reuse, and the renewal of the certificate."""
 
 import dataclasses
+import io
 import ssl
 
 import pytest
@@ -43,6 +44,12 @@ def test_required_reuse_takes_only_the_session_of_the_same_control_connection(cl
     other.expect(("STOR foreign", 150))
     refused(522, other.finish, ftp.context.wrap_socket(data, server_hostname=ftp.host, session=ftp.sock.session))
     assert user.files() == {"a": 1, "b": 1, "c": 1}
+
+
+def test_ftplibs_refused_upload_learns_of_the_exception(user):
+    refused("522 .*ftp_tls_reuse", user.ftp(STRICT).storbinary, "STOR f", io.BytesIO(bytes(1 << 20)))
+
+    assert user.files() == {}
 
 
 def test_clients_that_reuse_meet_required_reuse_in_each_transfer(cluster, user, tmp_path):

@@ -77,7 +77,15 @@ pub(crate) struct Pending<'a> {
 
 impl Pending<'_> {
     /// Waits for the connection, and runs its TLS handshake.
+    ///
+    /// A connection without reuse is reset. Commons Net ignores the reply to a listing, and would see an empty folder.
     pub async fn open(self) -> Outcome<DataConnection> {
+        let (data, accepted) = self.connect().await?;
+        accepted.map(|()| data)
+    }
+
+    /// Like [`Self::open`], but also returns a connection that it refuses.
+    pub async fn connect(self) -> Outcome<(DataConnection, Outcome<()>)> {
         let Pending { endpoint, tls, requires_reuse, config, connection, meter, abort } = self;
         let arrived = abort.or(timeout(config.data_timeout, endpoint.connection(connection.local().ip()))).await?;
         let missing = || Reply::new(425, "no data connection was made: a firewall may block its port");
@@ -85,13 +93,12 @@ impl Pending<'_> {
         tcp.set_zero_linger().map_err(broken)?;
         let socket = GatedSocket::new(tcp, Arc::clone(connection));
         let stream = stream::plain(&socket, &first, Some(meter));
-        let Some(tls) = tls else { return Ok(DataConnection { stream, socket, abort }) };
+        let Some(tls) = tls else { return Ok((DataConnection { stream, socket, abort }, Ok(()))) };
 
         let accepted = abort.or(timeout(config.data_timeout, tls.accept(stream, requires_reuse))).await?;
         let failed = |error| Reply::new(425, format!("the TLS handshake of the data connection failed: {error}"));
         let (stream, is_resumed) = accepted.unwrap_or_else(|late| Err(late.into())).map_err(failed)?;
-        require(is_resumed || !requires_reuse, 522, NO_REUSE)?;
-        Ok(DataConnection { stream, socket, abort })
+        Ok((DataConnection { stream, socket, abort }, require(is_resumed || !requires_reuse, 522, NO_REUSE)))
     }
 }
 

@@ -95,7 +95,13 @@ impl Sink<'_> {
     /// Writes the client's data to the file, and succeeds if it is complete.
     async fn receive(&mut self, pending: Pending<'_>) -> Outcome<()> {
         let (abort, is_plain, begun) = (Arc::clone(&pending.abort), pending.tls.is_none(), Instant::now());
-        let data = pending.open().await?;
+        let (data, accepted) = pending.connect().await?;
+        if accepted.is_err() {
+            // ftplib reads the reply only if its data connection ends in order.
+            self.refused = Some(data);
+            return accepted;
+        }
+
         let received = async {
             self.write_all(data).await?;
             // Both waits let the watch on the control connection run once more.
