@@ -5,8 +5,8 @@
 //! Properties: acknowledged bytes keep a name until they are downloaded or replaced, the file consists of whole records,
 //! and no two jobs get one lock.
 //!
-//! Bounds: each record has two pieces, no node dies, and a REMOVE checks and removes in one step, as its claim does.
-//! [`crate::replace`] has the kept parts of the mode `resumable`.
+//! Bounds: each record has two pieces, and no node dies. No search has a RENAME beside a replacement, because a file
+//! system renames on no condition. [`crate::replace`] has the kept parts of the mode `resumable`.
 
 mod step;
 
@@ -25,6 +25,8 @@ pub enum Variant {
     Product,
     /// REMOVE takes whatever has the name.
     RemovesAnyVersion,
+    /// An append may copy its pieces between the check and the RENAME.
+    TakesWithoutLock,
     /// CLOSE succeeds although its file has lost its name.
     IgnoresLostName,
     /// Each WRITE of an append goes into the stored file.
@@ -50,6 +52,8 @@ pub enum Job {
     Lock,
     /// Downloads the file, and removes it.
     Collect,
+    /// Downloads the file, and renames it to where nobody fetches it.
+    Archive,
     /// Downloads the file in another session of the collector's pool.
     Fetch,
 }
@@ -69,7 +73,8 @@ enum Request {
     Write(usize),
     Close,
     Copy(usize),
-    Remove,
+    Check,
+    Take,
     Succeeded,
     Failed,
 }
@@ -127,6 +132,10 @@ impl ModelState {
         self.replaced.contains(&piece) || files.any(|file| file.pieces.contains(&piece))
     }
 
+    fn is_taking(&self) -> bool {
+        self.workers.iter().any(|worker| worker.next == Request::Take)
+    }
+
     fn is_copying(&self) -> bool {
         self.workers.iter().any(|worker| matches!(worker.next, Request::Copy(_)))
     }
@@ -139,7 +148,7 @@ impl Model for CollectModel {
         vec![
             Property::always("acknowledged bytes keep a name", |model: &Self, s: &ModelState| {
                 (0..JOBS).all(|job| {
-                    let is_partner = !matches!(model.jobs[job], Job::Collect | Job::Fetch);
+                    let is_partner = !matches!(model.jobs[job], Job::Collect | Job::Archive | Job::Fetch);
                     let is_acknowledged = is_partner && s.workers[job].next == Request::Succeeded;
                     !is_acknowledged || (s.has_kept((job, 0)) && s.has_kept((job, 1)))
                 })

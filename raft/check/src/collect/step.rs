@@ -14,14 +14,16 @@ pub(super) fn possible(model: &CollectModel, s: &ModelState, steps: &mut Vec<Ste
         match s.workers[job].next {
             Request::Succeeded | Request::Failed => {}
             Request::Write(_) => steps.extend([Step::Next(job), Step::Kill(job)]),
-            Request::Close if waits_for_lock(model, s, job) => {}
+            Request::Close | Request::Check if waits_for_lock(model, s, job) => {}
             _ => steps.push(Step::Next(job)),
         }
     }
 }
 
 fn waits_for_lock(model: &CollectModel, s: &ModelState, job: usize) -> bool {
-    model.jobs[job] != Job::Replace && model.variant != Variant::CopiesWithoutLock && s.is_copying()
+    let is_held_by_append = model.variant != Variant::CopiesWithoutLock && s.is_copying();
+    let is_held_by_collector = model.variant != Variant::TakesWithoutLock && s.is_taking();
+    model.jobs[job] != Job::Replace && (is_held_by_append || is_held_by_collector)
 }
 
 pub(super) fn take(model: &CollectModel, before: &ModelState, step: Step) -> ModelState {
@@ -35,7 +37,8 @@ pub(super) fn take(model: &CollectModel, before: &ModelState, step: Step) -> Mod
         Request::Write(piece) => write(&mut s, job, piece),
         Request::Close => close(model, &mut s, job),
         Request::Copy(piece) => copy(model, &mut s, job, piece),
-        Request::Remove => remove(model, &mut s, job),
+        Request::Check => check(model, &mut s, job),
+        Request::Take => take_file(model, &mut s, job),
         ended @ (Request::Succeeded | Request::Failed) => ended,
     };
     s
@@ -52,11 +55,11 @@ fn look(model: &CollectModel, s: &mut ModelState, job: usize) -> Request {
             s.workers[job].told = size(s).map_or(Told::Missing, Told::Size);
             Request::Open
         }
-        Job::Collect | Job::Fetch => {
+        Job::Collect | Job::Archive | Job::Fetch => {
             let Some(file) = s.named.clone() else { return Request::Failed };
             s.downloaded.push(file.clone());
             s.workers[job].file = Some(file);
-            if model.jobs[job] == Job::Collect { Request::Remove } else { Request::Succeeded }
+            if model.jobs[job] == Job::Fetch { Request::Succeeded } else { Request::Check }
         }
     }
 }
@@ -142,10 +145,20 @@ fn copy(model: &CollectModel, s: &mut ModelState, job: usize, index: usize) -> R
     if index + 1 < s.workers[job].draft.len() { Request::Copy(index + 1) } else { Request::Succeeded }
 }
 
-fn remove(model: &CollectModel, s: &mut ModelState, job: usize) -> Request {
+fn check(model: &CollectModel, s: &mut ModelState, job: usize) -> Request {
     let Some(named) = &s.named else { return Request::Failed };
     let is_seen = s.workers[job].file.as_ref() == Some(named) || s.downloaded.contains(named);
     if !is_seen && model.variant != Variant::RemovesAnyVersion {
+        return Request::Failed;
+    }
+
+    s.workers[job].file = s.named.clone();
+    Request::Take
+}
+
+fn take_file(model: &CollectModel, s: &mut ModelState, job: usize) -> Request {
+    // A REMOVE sets the file aside, and checks it there again.
+    if model.jobs[job] == Job::Collect && s.named != s.workers[job].file {
         return Request::Failed;
     }
 

@@ -5,7 +5,8 @@ use flotilla_check::collect::Job::{self, *};
 use flotilla_check::collect::Variant::{self, *};
 use flotilla_check::explore::{Bound, SearchReport, explore};
 
-const JOBS: [[Job; 3]; 7] = [
+const JOBS: [[Job; 3]; 8] = [
+    [Append, Append, Archive],
     [Append, Append, Collect],
     [Append, AppendAtSize, Replace],
     [AppendAtSize, AppendAtSize, Collect],
@@ -35,7 +36,9 @@ fn acknowledged_records_stay_whole_until_they_are_collected() {
 
 #[test]
 fn each_rule_of_appends_and_removals_is_needed() {
-    for variant in [RemovesAnyVersion, IgnoresLostName, AppendsInPlace, CopiesWithoutLock, TakesNameAtClose, Resumes] {
+    let of_collectors = [RemovesAnyVersion, TakesWithoutLock];
+    let of_partners = [IgnoresLostName, AppendsInPlace, CopiesWithoutLock, TakesNameAtClose, Resumes];
+    for variant in of_collectors.into_iter().chain(of_partners) {
         assert!(search(variant).iter().any(|report| report.violation.is_some()), "{variant:?}");
     }
 }
