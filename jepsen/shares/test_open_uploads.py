@@ -41,6 +41,20 @@ def test_folders_that_another_machine_has_removed_come_back(bed):
     assert bed.server.run(show_rights) == before
 
 
+def test_an_upload_stays_in_the_home_when_another_machine_takes_its_folder_out(bed):
+    user = bed.add_user()
+    sftp = log_in(user)
+    sftp.mkdir("in")
+    file = sftp.open("in/f", "w", 0)
+    file.write(b"data")
+
+    bed.server.run(f"mv /files/{user}/in /files/{user}.taken")
+    sftp.finish(file)
+
+    assert sftp.read("in/f") == b"data"
+    assert bed.server.run(f"ls -A /files/{user}.taken") == ""
+
+
 def test_an_overlay_shows_only_at_its_end(bed):
     user = bed.add_user()
     writer = log_in(user)

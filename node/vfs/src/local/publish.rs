@@ -3,7 +3,6 @@
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::time::Duration;
 
 use rustix::fs::{RenameFlags, Statx};
 use rustix::io::Errno;
@@ -27,9 +26,6 @@ use super::system::{attempt, identity, kind, lease_only, stat_of, vfs_error};
 const TRIES: usize = 64;
 /// The maximum number of attempts to publish into a folder that somebody removes again and again.
 const FOLDER_TRIES: usize = 8;
-
-/// How long a share's answer about the upload's folder is trusted (protocol rule 8.7).
-const TRUSTED_FOR: Duration = Duration::from_secs(1);
 
 /// The outcome of one attempt to publish.
 enum PublishOutcome {
@@ -147,8 +143,7 @@ impl StagedFile {
         }
 
         // The kernel does not notice another machine's rename, so only a new lookup shows where the folder is.
-        let may_be_outdated = self.staging.fs_kind.is_remote() && self.began.elapsed() > TRUSTED_FOR;
-        Ok(is_root || !may_be_outdated)
+        Ok(is_root || !self.staging.fs_kind.is_remote())
     }
 
     fn capture(&self, name: Option<String>, target: &Target) -> LocalCapture {
