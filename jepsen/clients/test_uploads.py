@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 from machine import CONTENT
+from support.cluster import PROGRAM
+from support.ftp_cluster import FtpUser
 from test_defaults import PUTTY, variables
 from test_keys import update
 
@@ -106,20 +108,37 @@ def test_ctrl_c_in_sftp_leaves_the_old_file(machine, flotilla):
     assert stored.read_bytes() == OLD
 
 
-@pytest.mark.parametrize("old_files", [[], [OLD]], ids=["new", "replacement"])
-def test_lftps_retry_stores_no_damaged_file(machine, flotilla, old_files):
-    stored = flotilla.home / "file"
-    for old_file in old_files:
-        stored.write_bytes(old_file)
+def assert_lftps_retry_is_refused(machine, server, connect_program, stored):
+    before = [file.read_bytes() for file in stored.parent.glob("file")]
     export = os.urandom(2_000_000)
     (machine.home / "file").write_bytes(export)
-    line = f"set sftp:connect-program 'exec $PYTHON {HERE}/breaking_line.py ssh -i $KEY'"
+    line = f"set sftp:connect-program 'exec $PYTHON {HERE}/breaking_line.py {connect_program}'"
     job = f'lftp -c "{line}; set net:reconnect-interval-base 1; open -u $NAME, sftp://$HOST; put file"'
 
-    first_run = machine.attempt(job, **variables(machine, flotilla))
+    first_run = machine.attempt(job, **variables(machine, server))
     assert first_run.returncode != 0
     assert "lftp's retry could damage the file" in first_run.stderr
-    assert [file.read_bytes() for file in flotilla.home.glob("file")] == old_files
+    assert [file.read_bytes() for file in stored.parent.glob("file")] == before
 
-    machine.run(job, **variables(machine, flotilla))
+    machine.run(job, **variables(machine, server))
     assert stored.read_bytes() == export
+
+
+@pytest.mark.parametrize("has_old_file", [False, True], ids=["new", "replacement"])
+def test_lftps_retry_stores_no_damaged_file(machine, flotilla, has_old_file):
+    stored = flotilla.home / "file"
+    if has_old_file:
+        stored.write_bytes(OLD)
+
+    assert_lftps_retry_is_refused(machine, flotilla, "ssh -i $KEY", stored)
+
+
+def test_lftps_retry_is_refused_behind_sshd_too(machine, flotilla_with):
+    settings = "subsystem = { socket = '/run/subsystem', min_uid = 0 }\n"
+    server = flotilla_with(settings)
+    user = FtpUser(server.cluster, server.cluster.files, username="root")
+    (machine.home / "flotilla.toml").write_text(settings)
+    # This script drops the arguments that lftp means for ssh.
+    (machine.home / "connect").write_text(f"exec {PROGRAM} subsystem -p -c {machine.home} 2>/dev/null")
+
+    assert_lftps_retry_is_refused(machine, server, "sh connect", user.home / "file")

@@ -93,8 +93,10 @@ impl Client {
 
     /// Returns what is known without a banner. lftp asks for a later version than 3, and OpenSSH's `sftp` begins by
     /// asking for the limits. paramiko, JSch and sshfs do neither, so their appends go on working.
-    pub fn behind_sshd(sftp_version: u32, asks_for_limits: bool) -> Client {
+    pub fn behind_sshd(sftp_version: u32, first_id: u32, asks_for_limits: bool) -> Client {
         match sftp_version {
+            // lftp counts its INIT as request 0. asyncssh begins at 0, and MINA and WinSCP above 100.
+            6 if first_id == 1 => Client(&[ResumesEitherWay, AnnouncesTooMuch, RetriesWrongly]),
             4.. => Client(&[ResumesEitherWay, AnnouncesTooMuch]),
             _ if asks_for_limits => Client(&[ResumesEitherWay]),
             _ => Client::default(),

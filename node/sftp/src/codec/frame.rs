@@ -25,6 +25,11 @@ impl Frame<'_> {
         }
     }
 
+    /// Returns the request id, which follows the packet's type. It is 0 for a packet that is too short.
+    pub fn id(&self) -> u32 {
+        self.bytes().get(1..).and_then(<[u8]>::first_chunk).map_or(0, |id| u32::from_be_bytes(*id))
+    }
+
     /// Returns a part of [`Frame::bytes`] as `Bytes`. It copies only if the packet is borrowed.
     pub fn share(&self, part: &[u8]) -> Bytes {
         match self {

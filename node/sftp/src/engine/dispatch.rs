@@ -48,7 +48,7 @@ impl Engine {
         match parse(frame.bytes()) {
             Ok(Request::Init { version }) => self.init(version, inline),
             Ok(request) => {
-                self.identify_client(&request)?;
+                self.identify_client(&request, frame)?;
                 self.request(request, frame, inline).await
             }
             Err(malformed) => Err(self.refuse(malformed, inline)),
@@ -67,12 +67,12 @@ impl Engine {
     }
 
     /// Looks the client up at its first request, which is part of the evidence behind sshd.
-    fn identify_client(&self, request: &Request<'_>) -> DispatchResult {
+    fn identify_client(&self, request: &Request<'_>, frame: &Frame<'_>) -> DispatchResult {
         let version = self.version.ok_or_else(|| CloseReason::Protocol("request before INIT".to_owned()))?;
         let asks_for_limits = matches!(request, Request::Extended { request: ExtendedRequest::Limits, .. });
 
         self.shared.channel.get_or_init(|| match self.shared.config.banner.as_str() {
-            "" => ChannelId::unique(Client::behind_sshd(version, asks_for_limits)),
+            "" => ChannelId::unique(Client::behind_sshd(version, frame.id(), asks_for_limits)),
             banner => ChannelId::unique(Client::of(banner, version)),
         });
         Ok(())
