@@ -17,7 +17,7 @@ use crate::session::resume::Found;
 use crate::session::upload::stage::{Begin, stage};
 use crate::session::upload::{Opened, Upload, UploadHandle};
 
-/// Returns the handle that takes the changes. It stays an edit if the file can have no draft.
+/// Returns the handle that takes the changes. It stays an edit if the job uses the file in another way too.
 pub(super) async fn overlay(
     mount: &Mount,
     opened: Opened,
@@ -34,7 +34,7 @@ pub(super) async fn overlay(
 
     let (upload, old) = match stage_for(mount, &change, edit, flags, Begin::Empty).await {
         Ok(staged) => staged,
-        Err(FileError::Denied | FileError::NotFound) if !must_cover => return Ok(opened),
+        Err(FileError::NotFound) if !must_cover => return Ok(opened),
         Err(FileError::NotFound) => return Err(FileError::UploadTaken),
         Err(failure) => return Err(failure),
     };
@@ -63,7 +63,7 @@ pub(super) async fn append(
     let change = mount.begin_change(&work).await?;
 
     let (upload, old) = match stage_for(mount, &change, edit, flags, Begin::IntoStored).await {
-        Err(FileError::Denied | FileError::NotFound) => return Ok(opened),
+        Err(FileError::NotFound) => return Ok(opened),
         staged => staged?,
     };
     let length = if flags.append { edit.opened.size } else { offset };
