@@ -172,6 +172,24 @@ async fn a_file_removed_while_it_is_open_is_never_counted_short() {
 }
 
 #[tokio::test]
+async fn a_refused_write_to_a_file_that_another_session_has_removed_leaves_no_charge() {
+    let (house, remover) = limited().await;
+    let writer = house.session("demo").await;
+    put(remover.session(), "/f", &[b'f'; 400]).await.unwrap();
+    let open = writer.session().open(b"/f", WRITE_IN_PLACE, SetStat::default()).await.unwrap();
+    remover.session().remove(b"/f").await.unwrap();
+
+    assert!(open.write(400, vec![b'g'; 300].into()).await.is_err());
+    assert!(is_held(remover.session()).await);
+    assert!(open.close().await.is_err());
+    assert!(!is_held(remover.session()).await);
+
+    house.leave(writer).await;
+    house.leave(remover).await;
+    assert_eq!(house.used("demo"), Amount::new(700, 1));
+}
+
+#[tokio::test]
 async fn the_end_of_the_remover_waits_for_no_handle_and_that_of_the_holder_credits() {
     let (house, remover) = limited().await;
     put(remover.session(), "/f", &[b'f'; 700]).await.unwrap();
