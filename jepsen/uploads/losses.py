@@ -198,6 +198,11 @@ class Losses:
             for handle in self.own_handles(step.session, step.target or step.name):
                 handle.is_temporary = True
 
+        if step.verb == "posix-rename":
+            # A renamed draft replaces its target only at CLOSE.
+            for handle in self.own_handles(step.session, step.name):
+                handle.replaced |= self.letters_at(step.target)
+
         if step.target:
             self.follow(step)
 
