@@ -307,6 +307,23 @@ def test_one_limit_holds_for_all_protocols_and_an_idle_session_gives_way(user_wi
     assert len({ok(client.put(f"/files/{n}", data=b"x")).headers["flotilla-session"] for n in range(50)}) == 1
 
 
+def test_a_login_removes_no_later_version_of_what_its_earlier_session_has_downloaded(user_with):
+    user = user_with(max_sessions=1)
+    script = user.script()
+    (user.home / "a").write_text("first")
+    first_session = ok(script.get("/files/a")).headers["flotilla-session"]
+    # This login takes the slot, and so ends the portal's session.
+    user.client().leave()
+    soon(lambda: user.sessions() == [])
+    (user.home / "a").write_text("the later one")
+
+    refused = script.delete("/files/a")
+
+    assert (refused.status_code, "changed since" in refused.text) == (409, True)
+    assert ok(script.get("/files/a")).headers["flotilla-session"] != first_session
+    ok(script.delete("/files/a"))
+
+
 def test_concurrent_transfers_of_one_session_all_end_under_its_bandwidth_limit(user_with, aside):
     user = user_with(download_bandwidth=1000)
     (user.home / "a").write_bytes(DATA[:MIB])

@@ -93,6 +93,20 @@ def test_a_collector_with_a_pool_may_download_on_one_node_and_remove_on_another(
     pool[0].remove("f")
 
 
+def test_a_collector_spares_what_a_partner_with_its_own_login_has_sent_from_another_address(anywhere):
+    user = anywhere()
+    collector = user.client(1)
+    collector.write("f", b"first")
+    collector.read("f")
+    user.ftp(0, source="127.0.0.2").write("f", b"later")
+
+    with pytest.raises(OSError, match=CHANGED):
+        collector.remove("f")
+
+    assert collector.read("f") == b"later"
+    collector.remove("f")
+
+
 def test_a_collectors_own_append_makes_no_other_record_known(anywhere):
     office = anywhere()
     partner, collector = neighbour(office, anywhere).client(), office.client()

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use flotilla_cluster::login_monitor::{FTP_CLIENT, HTTP_CLIENT};
 pub use flotilla_model::Protocol;
-use flotilla_model::{Link, StoredProtocol};
+use flotilla_model::{Link, SecretDigest, StoredProtocol};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -59,6 +59,8 @@ pub struct Connection {
     client: OnceLock<String>,
     /// The link of a guest, as it was at the login.
     pub(crate) link: OnceLock<Arc<Link>>,
+    /// The portal login that the session belongs to.
+    pub(crate) ticket: OnceLock<SecretDigest>,
     pub(crate) offers: KeyOffers,
     pub login: LoginProgress,
 }
@@ -87,6 +89,7 @@ impl Connection {
             give_way: OnceLock::new(),
             client: OnceLock::new(),
             link: OnceLock::new(),
+            ticket: OnceLock::new(),
             offers: KeyOffers::default(),
             login: LoginProgress::default(),
         })

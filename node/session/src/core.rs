@@ -92,6 +92,7 @@ impl Core {
             open_inodes,
             captures,
             seen_versions,
+            portal_downloads: Default::default(),
             login_monitor,
             traffic: Arc::clone(&monitor.traffic),
         });

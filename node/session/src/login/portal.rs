@@ -202,6 +202,8 @@ impl Core {
         holder: &Holder,
     ) -> Result<AdmittedSession, PortalRefusal> {
         let Holder { user, ticket, has_signed_on } = holder;
+        connection.ticket.get_or_init(|| ticket.digest);
+
         let first_step = if *has_signed_on { SIGN_ON } else { "password" };
         let steps = [first_step].into_iter().chain(ticket.enrolment.map(|_| super::steps::CODE)).collect();
         let mut proof = Proof::new(user);

@@ -75,7 +75,7 @@ pub(crate) struct MountState {
     /// The file that the session published last. No other program is likely to be writing it.
     pub last_published: Mutex<Option<InodeName>>,
     series: Mutex<series::Series>,
-    downloads: seen::Downloads,
+    downloads: super::recent::Downloads,
 
     // The folders above `mount` store their state here. The fields are private, so that no other folder uses them.
     pub resume: crate::session::resume::PerMount,

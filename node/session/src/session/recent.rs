@@ -9,6 +9,9 @@ use parking_lot::Mutex;
 /// The versions of files that this node's sessions have downloaded or written (protocol rule 11.12).
 pub(crate) type SeenVersions = Recent<SeenVersion, (), 100_000>;
 
+/// The version that a client has last downloaded of each path, by a hash.
+pub(crate) type Downloads = Recent<u64, SeenVersion, 200_000>;
+
 /// Holds the last `LEAST` entries, and at most as many earlier ones.
 pub(crate) struct Recent<K, V, const LEAST: usize>(Mutex<Generations<K, V>>);
 

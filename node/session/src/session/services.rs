@@ -142,6 +142,7 @@ pub(crate) struct Services {
     pub open_inodes: OpenInodes,
     pub captures: Captures,
     pub seen_versions: Arc<super::recent::SeenVersions>,
+    pub portal_downloads: super::recent::Downloads,
     pub login_monitor: Arc<LoginMonitor>,
     pub traffic: Arc<Traffic>,
 }

@@ -207,7 +207,7 @@ impl OpenFile for InPlaceFile {
             if others.times.is_some()
                 && let Ok(touched) = self.stored.file.fstat(&work.guard).await
             {
-                self.mount.note_seen(&touched);
+                self.mount.note_written_version(&touched);
             }
         }
         self.mount.log_attributes(self.transfer.path(), wanted);

@@ -332,7 +332,7 @@ impl Transfer {
         let is_new = !self.is_edit() && self.sent.is_none();
 
         if is_new || stored.size <= written {
-            mount.note_seen(stored);
+            mount.note_written_version(stored);
         } else if Some(stored.size - written) <= self.known_size {
             mount.note_edited(path, stored);
         }

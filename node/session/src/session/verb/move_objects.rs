@@ -112,7 +112,7 @@ impl ObjectRename<'_> {
         } else if moved.is_err() {
             change.account.mark();
         } else {
-            mount.note_seen(&FileStat { inode: copy.inode(), ..of.clone() });
+            mount.note_written_version(&FileStat { inode: copy.inode(), ..of.clone() });
         }
         moved
     }

@@ -44,7 +44,7 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
         changed = mount.stored_at(&work, path, true).await.unwrap_or_default();
     }
     if is_seen && let Some(changed) = changed {
-        mount.note_seen(&changed);
+        mount.note_written_version(&changed);
     }
     Ok(())
 }
