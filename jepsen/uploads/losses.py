@@ -67,7 +67,11 @@ class Losses:
             gone_bytes = count(write.step.letter, self.stored) - count(write.step.letter, event.stored)
             if gone_bytes > 0 and self.may_take(event, write):
                 write.released_bytes += gone_bytes
+
+        resumed = {one: self.letters_at(*one.names) for one in self.unfinished if self.is_resumed_replacement(one)}
         self.stored = event.stored
+        for handle, before in resumed.items():
+            handle.replaced |= self.letters_at(*handle.names) - before
 
         if step.verb == "close":
             handle = self.handles.pop(step.handle)
@@ -82,6 +86,12 @@ class Losses:
             if write.is_acknowledged and count(write.step.letter, self.stored) + write.released_bytes < write.step.size:
                 return write.step
         return None
+
+    def is_resumed_replacement(self, cut: Handle) -> bool:
+        """Such an upload runs again, so it also replaces a file that arrives from now on."""
+        user = user_of(cut.opening.session)
+        is_open = any(user_of(one.opening.session) == user and one.names & cut.names for one in self.handles.values())
+        return "trunc" in cut.opening.flags and is_open
 
     def may_take(self, event: Event, write: Write) -> bool:
         """Whether the request asks to replace or remove the write's stored bytes."""
@@ -135,6 +145,10 @@ class Losses:
         may_append = "read" not in step.flags and (size != 0 or "creat" in step.flags)
         if name == step.name and isinstance(size, int) and may_append:
             append_offset = size
+
+        # This handle joins the session's open file, and goes on sharing it after the other's CLOSE.
+        if self.own_handles(step.session, step.name):
+            append_offset = None
 
         handle = Handle(step, self.aliases(step.name), append_offset, replaces="trunc" in step.flags)
         self.handles[step.handle] = handle
