@@ -1,4 +1,4 @@
-"""Runs tnftp, Commons Net and rclone's FTP suite against a node. It needs Debian, Go 1.27 and Java 25.
+"""Runs tnftp, Commons Net and rclone's suites for FTP and SFTP against a node. It needs Debian, Go 1.27 and Java 25.
 
 The gate leaves this file out. To run it alone: jepsen/pytest.sh ftp PROGRAM target/tmp -s suites.py
 """
@@ -38,13 +38,27 @@ def usr(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def rclone():
-    """The folder of rclone's source, and its test program, which is built once."""
-    module, program = f"github.com/rclone/rclone@{RCLONE_VERSION}", TOOLS / f"rclone-ftp-{RCLONE_VERSION}"
+    """The folder of rclone's source."""
+    module = f"github.com/rclone/rclone@{RCLONE_VERSION}"
     run("go", "mod", "download", module)
-    source = Path(run("go", "env", "GOMODCACHE").strip()) / module
+    return Path(run("go", "env", "GOMODCACHE").strip()) / module
+
+
+def run_rclones_suite(source, remote, folder, **variables):
+    """Builds the test program of the remote's backend once, and runs it. Returns the count of each result."""
+    program = TOOLS / f"rclone-{remote['type']}-{RCLONE_VERSION}"
     if not program.exists():
-        run("go", "test", "-c", "-vet=off", "-o", program, "./backend/ftp", cwd=source)
-    return source, program
+        run("go", "test", "-c", "-vet=off", "-o", program, f"./backend/{remote['type']}", cwd=source)
+
+    (folder / "conf").write_text("[node]\n" + "".join(f"{key} = {value}\n" for key, value in remote.items()))
+    environment = os.environ | {"RCLONE_CONFIG": folder / "conf"} | variables
+    line = [program, "-test.v", "-test.run", "^TestIntegration$", "-remote", "node:"]
+    done = subprocess.run(line, cwd=source, env=environment, capture_output=True, text=True, check=False)
+    (folder / "log").write_text(done.stdout + done.stderr)
+
+    results = {name: result for result, name in re.findall(r"--- (PASS|FAIL|SKIP): (\S+)", done.stdout)}
+    assert results.get("TestIntegration") == "PASS" and done.returncode == 0, f"see {folder / 'log'}"
+    return dict(Counter(results.values()))
 
 
 def obscure(password, source):
@@ -87,14 +101,12 @@ def test_commons_net(via, version, mode, cluster, user, usr):
 
 @pytest.mark.parametrize("via", ["off", "required", "implicit"])
 def test_rclone(via, cluster, user, rclone, tmp_path):
-    listener, (source, program) = cluster.listeners[0][via], rclone
+    listener = cluster.listeners[0][via]
     remote = {"type": "ftp", "host": listener.host, "port": listener.port, "user": user.name}
-    remote |= {"pass": obscure(PASSWORD, source), "tls": via == "implicit", "explicit_tls": via == "required"}
-    (tmp_path / "conf").write_text("[node]\n" + "".join(f"{key} = {value}\n" for key, value in remote.items()))
-    environment = os.environ | {"RCLONE_CONFIG": tmp_path / "conf", "SSL_CERT_FILE": listener.certificate}
-    line = [program, "-test.v", "-test.run", "^TestIntegration$", "-remote", "node:"]
-    done = subprocess.run(line, cwd=source, env=environment, capture_output=True, text=True, check=False)
-    (tmp_path / "log").write_text(done.stdout + done.stderr)
-    results = {name: result for result, name in re.findall(r"--- (PASS|FAIL|SKIP): (\S+)", done.stdout)}
-    print(f"rclone, TLS {via}: {dict(Counter(results.values()))}")
-    assert results.get("TestIntegration") == "PASS" and done.returncode == 0, f"see {tmp_path / 'log'}"
+    remote |= {"pass": obscure(PASSWORD, rclone), "tls": via == "implicit", "explicit_tls": via == "required"}
+    print(f"rclone, TLS {via}: {run_rclones_suite(rclone, remote, tmp_path, SSL_CERT_FILE=listener.certificate)}")
+
+
+def test_rclone_over_sftp(cluster, user, rclone, tmp_path):
+    remote = {"type": "sftp", "host": "127.0.0.1", "port": cluster.ports[0], "user": user.name, "key_file": cluster.key}
+    print(f"rclone, SFTP: {run_rclones_suite(rclone, remote, tmp_path)}")
