@@ -428,8 +428,11 @@ impl Upload {
         self.room.lower_to(now).await;
         done.map_err(|error| mount.failure(error))?;
 
-        // The client has now given the whole content, unless it has only made room.
-        if self.if_taken() != IfTaken::Fail && size <= self.written().prefix_len {
+        if self.if_taken() == IfTaken::Append && size > 0 {
+            // That size would cut off the record of another append that has made the file meanwhile.
+            self.set_if_taken(IfTaken::Yield);
+        } else if self.if_taken() != IfTaken::Fail && size <= self.written().prefix_len {
+            // The client has now given the whole content, unless it has only made room.
             self.set_if_taken(IfTaken::Replace);
             self.set_lacks_old_bytes(false);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{FileStat, SetStat};
+use flotilla_vfs::{FileStat, SetStat, VfsError};
 
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFlags};
@@ -32,11 +32,8 @@ pub(super) async fn overlay(
         Opened::Upload(version) => return version.upload.note_overlay(mount, must_cover).await.map(|()| opened),
     };
 
-    let (upload, old) = match stage_for(mount, &change, edit, flags, Begin::Empty).await {
-        Ok(staged) => staged,
-        Err(FileError::NotFound) if !must_cover => return Ok(opened),
-        Err(FileError::NotFound) => return Err(FileError::UploadTaken),
-        Err(failure) => return Err(failure),
+    let Some((upload, old)) = stage_for(mount, &change, edit, flags, Begin::Empty).await? else {
+        return if must_cover { Err(FileError::UploadTaken) } else { Ok(opened) };
     };
     upload.set_old_version(Some(old));
     if mount.config().checksums {
@@ -62,9 +59,8 @@ pub(super) async fn append(
     let work = mount.begin().await?;
     let change = mount.begin_change(&work).await?;
 
-    let (upload, old) = match stage_for(mount, &change, edit, flags, Begin::IntoStored).await {
-        Err(FileError::NotFound) => return Ok(opened),
-        staged => staged?,
+    let Some((upload, old)) = stage_for(mount, &change, edit, flags, Begin::IntoStored).await? else {
+        return Ok(opened);
     };
     let length = if flags.append { edit.opened.size } else { offset };
     upload.append_to(old, length, needs_same_file);
@@ -110,7 +106,7 @@ pub(super) async fn without_old_bytes(
     Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)))
 }
 
-/// Returns a draft for the handle's file, and that file. Fails with `NotFound` if the job uses the file in another
+/// Returns a draft for the handle's file, and that file. Returns `None` if the job uses the file in another
 /// way too, because its other handles must see each write at once.
 async fn stage_for(
     mount: &Mount,
@@ -118,7 +114,7 @@ async fn stage_for(
     edit: &InPlaceFile,
     flags: OpenFlags,
     begin: Begin<'_>,
-) -> Result<(Arc<Upload>, FileStat), FileError> {
+) -> Result<Option<(Arc<Upload>, FileStat)>, FileError> {
     let path = &edit.stored.path();
     let is_exclusive = flags.create && flags.exclusive;
     let needed = if is_exclusive { Permission::Upload } else { Permission::Overwrite };
@@ -130,14 +126,14 @@ async fn stage_for(
     let has_draft = mount.find_upload(change, path).await?.is_some();
     let handles = mount.open_stored_with(edit.stored.file.inode()).filter(|stored| is_own(stored.channel)).count();
     if has_draft || handles > 1 || edit.stored.is_removed_by_job.load(Ordering::Acquire) {
-        return Err(FileError::NotFound);
+        return Ok(None);
     }
 
     // An append goes to whatever has the name at CLOSE. An overlay would lack the bytes of a file that has left.
     let old = match mount.stored_at(change, path, true).await? {
         Some(old) if old.inode == edit.stored.file.inode() => old,
         _ if appends && !is_exclusive => edit.opened.clone(),
-        _ => return Err(FileError::NotFound),
+        _ => return Err(VfsError::Stale.into()),
     };
 
     let attributes = SetStat { mode: Some(old.mode), ..SetStat::default() };
@@ -146,5 +142,5 @@ async fn stage_for(
     if is_exclusive {
         upload.note_made_old_version();
     }
-    Ok((upload, old))
+    Ok(Some((upload, old)))
 }

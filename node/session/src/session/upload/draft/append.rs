@@ -97,6 +97,7 @@ impl Upload {
             };
             if may_replace {
                 *self.base.lock() = None;
+                self.set_if_taken(IfTaken::Replace);
                 return Ok(());
             }
         }
