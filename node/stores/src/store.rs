@@ -360,6 +360,10 @@ pub trait Store: Send + Sync + 'static {
     /// Makes the upload visible at its key, replacing the object `old`. `tags` holds the ETags of the upload's parts.
     /// Returns `false` if another writer has changed that key meanwhile.
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool>;
+    /// Returns whether that commit writes into `old`, which then keeps its stamp.
+    fn commits_in_place(&self, _draft: &Draft, _tags: &[String], _old: &Object) -> bool {
+        false
+    }
     /// Compares the ETag of a published file with those of its parts, unless the store does that at the commit.
     fn check_checksum(&self, _draft: &Draft, _stored: &str, _tags: &[String]) -> VfsResult<()> {
         Ok(())

@@ -169,11 +169,15 @@ impl Store for Tahoe {
 
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
         match old {
-            Some(mutable) if mutable.is_shared && draft.source.is_none() && tags[0] != mutable.tag => {
+            Some(mutable) if self.commits_in_place(draft, tags, mutable) => {
                 self.overwrite(mutable, draft, guard).await.map(|()| true)
             }
             _ => self.relink(&draft.staged(), &draft.key, old, guard).await,
         }
+    }
+
+    fn commits_in_place(&self, draft: &Draft, tags: &[String], old: &Object) -> bool {
+        old.is_shared && draft.source.is_none() && tags[0] != old.tag
     }
 
     async fn abort(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<()> {

@@ -38,6 +38,8 @@ pub struct Publisher<'a> {
     pub guard: &'a GuardRef,
     /// The number of unanswered requests that may have published the upload.
     pub unanswered: u32,
+    /// The stamp of the published file, if that is not the upload's own.
+    pub kept_stamp: Option<String>,
 }
 
 /// The file that a published upload has replaced, if any.
@@ -141,7 +143,11 @@ impl Publisher<'_> {
             let error = match committed {
                 // A store answers a retry like the first request, even if the name has changed since.
                 Ok(true) if self.unanswered > 0 => return Ok(Some(RemovedObject::unknown())),
-                Ok(true) => return Ok(old.as_ref().map(RemovedObject::of)),
+                Ok(true) => {
+                    let kept = old.as_ref().filter(|old| home.store.commits_in_place(draft, tags, old));
+                    self.kept_stamp = kept.map(|old| old.stamp.clone());
+                    return Ok(old.as_ref().map(RemovedObject::of));
+                }
                 Ok(false) => {
                     pause(conflicts / 2).await;
                     conflicts += 1;

@@ -218,9 +218,20 @@ impl StagedUpload for Upload {
         let reviewed_base = self.base.as_ref().filter(|_| self.is_reviewed.load(Ordering::Acquire));
         let replace_policy = reviewed_base.map_or(self.replace_policy, |base| ReplacePolicy::File(base.inode()));
         let guard = &self.guard(guard);
-        let mut publishing =
-            Publisher { writer: &mut writer, replace_policy, is_name_free: self.is_name_free, guard, unanswered: 0 };
+        let mut publishing = Publisher {
+            writer: &mut writer,
+            replace_policy,
+            is_name_free: self.is_name_free,
+            guard,
+            unanswered: 0,
+            kept_stamp: None,
+        };
         let replaced = publishing.run().await;
+        // The session would otherwise take its own upload for another's change.
+        if let Some(stamp) = publishing.kept_stamp.take() {
+            self.visible().stamp = stamp;
+        }
+
         let is_sure = publishing.unanswered == 0;
         let has_failed_check = replaced.as_ref().is_err_and(VfsError::follows_change);
         self.is_published.store(replaced.is_ok() || has_failed_check || !is_sure, Ordering::Release);

@@ -42,9 +42,16 @@ impl Upload {
     /// Stores the upload under its hidden key, and returns that key relative to the storage. Replaces `writer` with one
     /// that copies the hidden object to the real destination.
     pub(super) async fn store_for_review(&self, writer: &mut Writer, guard: &GuardRef) -> VfsResult<Vec<u8>> {
-        Publisher { writer, replace_policy: ReplacePolicy::Nothing, is_name_free: true, guard, unanswered: 0 }
-            .run()
-            .await?;
+        Publisher {
+            writer,
+            replace_policy: ReplacePolicy::Nothing,
+            is_name_free: true,
+            guard,
+            unanswered: 0,
+            kept_stamp: None,
+        }
+        .run()
+        .await?;
         self.erase_record(writer, guard).await?;
         let key = self.review_key();
         *writer = Writer::new(self.home.clone(), self.final_draft(), Some(self.home.file(&key, guard).await?));
