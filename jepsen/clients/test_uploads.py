@@ -134,11 +134,11 @@ def test_lftps_retry_stores_no_damaged_file(machine, flotilla, has_old_file):
 
 
 def test_lftps_retry_is_refused_behind_sshd_too(machine, flotilla_with):
-    settings = "subsystem = { socket = '/run/subsystem', min_uid = 0 }\n"
+    settings = "[subsystem]\nsocket = '/run/subsystem'\nmin_uid = 0\n"
     server = flotilla_with(settings)
     user = FtpUser(server.cluster, server.cluster.files, username="root")
     (machine.home / "flotilla.toml").write_text(settings)
     # This script drops the arguments that lftp means for ssh.
-    (machine.home / "connect").write_text(f"exec {PROGRAM} subsystem -p -c {machine.home} 2>/dev/null")
+    (machine.home / "connect").write_text(f"exec {PROGRAM} subsystem -p -c {machine.home}")
 
     assert_lftps_retry_is_refused(machine, server, "sh connect", user.home / "file")

@@ -72,7 +72,7 @@ pkg_sftp() {
     -test.timeout 10m -test.v -integration -sftp "$work/server"
 }
 
-# tnftp, Commons Net and rclone use a node of their own.
+# tnftp, Commons Net and both suites of rclone use a node of their own.
 ftp() {
   "$jepsen/pytest.sh" ftp "$flotilla" "$tools" --capture no suites.py
 }

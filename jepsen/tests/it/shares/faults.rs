@@ -163,7 +163,7 @@ async fn an_open_file_that_another_node_replaces_is_stale_and_not_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_file_is_renamed_although_it_cannot_be_linked_or_the_share_is_full() {
+async fn a_full_share_renames_and_a_file_that_may_not_be_linked_needs_posix_rename() {
     for (owner, is_full) in [(1500, false), (1500, true), (0, true)] {
         let home = Home::on(Protocol::Nfs).await;
         let guard = NoGuard::shared();
@@ -174,7 +174,13 @@ async fn a_file_is_renamed_although_it_cannot_be_linked_or_the_share_is_full() {
         home.share.lines[0].disk().be_full(is_full);
 
         assert!(matches!(home.root.rename(b"report", b"taken", 1, CLOSE, &guard).await, Err(VfsError::Exists)));
-        home.root.rename(b"report", b"first", 1, CLOSE, &guard).await.unwrap();
+        let renamed = home.root.rename(b"report", b"first", 1, CLOSE, &guard).await;
+        if owner == 0 {
+            renamed.unwrap();
+        } else {
+            assert!(renamed.unwrap_err().to_string().contains("use posix-rename"), "{is_full}");
+            home.root.rename_over(b"report", b"first", 1, CLOSE, &guard).await.unwrap();
+        }
         home.root.rename_over(b"first", b"second", 1, CLOSE, &guard).await.unwrap();
 
         assert_eq!(names_in(&home.path("")), ["second", "taken"]);

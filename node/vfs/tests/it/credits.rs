@@ -89,8 +89,12 @@ async fn folders_made_without_a_sync_are_synced_by_a_publish_below_them() {
     fixture.root.make_dir(b"a", 0o755, Durability::None, &free()).await.unwrap();
     fixture.root.make_dir(b"a/b", 0o755, Durability::None, &free()).await.unwrap();
     // Stat and go up at b, a and home. Sync the parents of b and a. Stat the storage's folder.
-    assert_eq!(count("a/b/f").await, plain + 3 * 2 + 2 + 1);
-    assert_eq!(count("a/b/g").await, plain, "once");
+    let first = count("a/b/f").await;
+    let second = count("a/b/g").await;
+    assert_eq!(first, second + 3 * 2 + 2 + 1);
+
+    // A share also looks the folder's path up again.
+    assert!(second == plain || is_on_share().await, "{second}");
 }
 
 #[tokio::test]
