@@ -160,8 +160,8 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
     if upload.is_replaced and not upload.held:
         return "an edit fails if its file was replaced or removed"
     if upload.opened_early and not upload.has_begun and step.verb in ["write", "ftruncate"]:
-        needs_moved_file = upload.name != upload.path and upload.opening.flags.startswith("write,creat") and not upload.is_append
-        if needs_moved_file or has_no_place(upload.path, mirror):
+        may_overlay = upload.has("creat") and not upload.has("read") and not upload.is_append
+        if (may_overlay and upload.name != upload.path) or has_no_place(upload.path, mirror):
             return "no overlay begins on a file that has left its name, and no append in a folder that has"
     if upload.has("trunc") and not upload.has("excl"):
         return None
