@@ -85,16 +85,16 @@ async fn folders_made_without_a_sync_are_synced_by_a_publish_below_them() {
         }
     };
     // Below the root, two more calls read the folder's present path.
-    let plain = count("f").await + 2;
+    let mut plain = count("f").await + 2;
+    if is_on_share().await {
+        // A share also looks that path up again.
+        plain += 5;
+    }
     fixture.root.make_dir(b"a", 0o755, Durability::None, &free()).await.unwrap();
     fixture.root.make_dir(b"a/b", 0o755, Durability::None, &free()).await.unwrap();
     // Stat and go up at b, a and home. Sync the parents of b and a. Stat the storage's folder.
-    let first = count("a/b/f").await;
-    let second = count("a/b/g").await;
-    assert_eq!(first, second + 3 * 2 + 2 + 1);
-
-    // A share also looks the folder's path up again.
-    assert!(second == plain || is_on_share().await, "{second}");
+    assert_eq!(count("a/b/f").await, plain + 3 * 2 + 2 + 1);
+    assert_eq!(count("a/b/g").await, plain, "once");
 }
 
 #[tokio::test]
