@@ -90,7 +90,8 @@ class Losses:
     def is_resumed_replacement(self, cut: Handle) -> bool:
         """Such an upload runs again, so it also replaces a file that arrives from now on."""
         user = user_of(cut.opening.session)
-        is_open = any(user_of(one.opening.session) == user and one.names & cut.names for one in self.handles.values())
+        writers = [one for one in self.handles.values() if "write" in one.opening.flags]
+        is_open = any(user_of(one.opening.session) == user and one.names & cut.names for one in writers)
         return "trunc" in cut.opening.flags and is_open
 
     def may_take(self, event: Event, write: Write) -> bool:
