@@ -68,11 +68,7 @@ class Losses:
             if gone_bytes > 0 and self.may_take(event, write):
                 write.released_bytes += gone_bytes
 
-        resumed = {one: self.letters_at(*one.names) for one in self.unfinished if self.is_resumed_replacement(one)}
         self.stored = event.stored
-        for handle, before in resumed.items():
-            handle.replaced |= self.letters_at(*handle.names) - before
-
         if step.verb == "close":
             handle = self.handles.pop(step.handle)
             if event.answer.ok:
@@ -86,13 +82,6 @@ class Losses:
             if write.is_acknowledged and count(write.step.letter, self.stored) + write.released_bytes < write.step.size:
                 return write.step
         return None
-
-    def is_resumed_replacement(self, cut: Handle) -> bool:
-        """Such an upload runs again, so it also replaces a file that arrives from now on."""
-        user = user_of(cut.opening.session)
-        writers = [one for one in self.handles.values() if "write" in one.opening.flags]
-        is_open = any(user_of(one.opening.session) == user and one.names & cut.names for one in writers)
-        return "trunc" in cut.opening.flags and is_open
 
     def may_take(self, event: Event, write: Write) -> bool:
         """Whether the request asks to replace or remove the write's stored bytes."""

@@ -161,8 +161,11 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
         return "an edit fails if its file was replaced or removed"
     if upload.opened_early and not upload.has_begun and step.verb in ["write", "ftruncate"]:
         may_overlay = upload.has("creat") and not upload.has("read") and not upload.is_append
-        if (may_overlay and upload.name != upload.path) or has_no_place(upload.path, mirror):
-            return "no overlay begins on a file that has left its name, and no append in a folder that has"
+        may_append = not upload.has("read") and (upload.has("append") or 0 < reach == upload.told_size)
+        if may_overlay and upload.name != upload.path:
+            return "no overlay begins on a file that has left its name"
+        if (may_overlay or may_append or upload.has("excl")) and has_no_place(upload.path, mirror):
+            return "no draft begins in a folder that has left its name"
     if upload.has("trunc") and not upload.has("excl"):
         return None
 

@@ -15,6 +15,8 @@ pub struct Troubles {
     /// Makes a request fail when it changes a file's owner. Attributes that are applied before the owner, such as the
     /// size, still change.
     pub keep_owners: AtomicBool,
+    /// Refuses new drafts, as a folder does that the service cannot write.
+    pub deny_drafts: AtomicBool,
     /// Overrides the capabilities that the storage reports.
     pub capability: OnceLock<Capability>,
     hold: Mutex<Option<Arc<Semaphore>>>,
@@ -142,6 +144,9 @@ impl Root for Troubled<dyn Root> {
         Ok(Troubled::new(self.inner.open(path, how, guard).await?, &self.troubles))
     }
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
+        if self.troubles.deny_drafts.load(Ordering::Relaxed) {
+            return Err(VfsError::Denied);
+        }
         Ok(Troubled::new(self.inner.stage(path, mode, epoch, guard).await?, &self.troubles))
     }
     async fn remove(

@@ -128,6 +128,40 @@ async fn exclusive_makes_the_file_at_its_name_at_once_and_only_once() {
 }
 
 #[tokio::test]
+async fn an_append_or_an_overlay_without_a_draft_changes_nothing() {
+    let (house, troubles) = House::troubled().await;
+    house.create("demo", |_| {});
+    let admitted = house.session("demo").await;
+    put(admitted.session(), "/f", b"old").await.unwrap();
+    troubles.deny_drafts.store(true, Ordering::Relaxed);
+
+    for append in [true, false] {
+        let flags = OpenFlags { append, truncate: false, ..WRITE };
+        let file = admitted.session().open(b"/f", flags, SetStat::default()).await.unwrap();
+
+        file.write(0, b"new"[..].into()).await.unwrap_err();
+        file.close().await.unwrap_err();
+        assert_eq!(house.read("demo/f"), "old", "append: {append}");
+    }
+}
+
+#[tokio::test]
+async fn an_overlay_leaves_a_file_alone_that_a_collector_has_moved() {
+    let house = House::build().await;
+    house.create("demo", |_| {});
+    let partner = house.session("demo").await;
+    let collector = house.session("demo").await;
+    put(partner.session(), "/f", b"old").await.unwrap();
+    let file = partner.session().open(b"/f", OpenFlags { truncate: false, ..WRITE }, SetStat::default()).await.unwrap();
+
+    collector.session().rename(b"/f", b"/done").await.unwrap();
+
+    file.write(0, b"new"[..].into()).await.unwrap_err();
+    file.close().await.unwrap_err();
+    assert_eq!(house.read("demo/done"), "old");
+}
+
+#[tokio::test]
 async fn an_exclusive_creation_overwrites_no_record_that_another_session_has_added() {
     let house = House::build().await;
     house.create("demo", |_| {});

@@ -64,7 +64,8 @@ pub(super) async fn begin(
     upload.set_if_taken(match flags.whole {
         Some(whole) if whole.is_exclusive => IfTaken::Fail,
         Some(_) => IfTaken::Replace,
-        None if flags.truncate || found.stored.is_some() => IfTaken::Replace,
+        None if flags.truncate => IfTaken::Replace,
+        None if replaces => IfTaken::ReplaceOld,
         None if flags.append && !continues => IfTaken::Append,
         None => IfTaken::Yield,
     });

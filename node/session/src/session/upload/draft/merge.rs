@@ -27,7 +27,7 @@ impl Upload {
         let loses_nothing = match self.if_taken() {
             IfTaken::Append => self.written().prefix_len == size,
             IfTaken::Yield => size == 0,
-            IfTaken::Replace | IfTaken::Fail => false,
+            IfTaken::Replace | IfTaken::ReplaceOld | IfTaken::Fail => false,
         };
         loses_nothing && mount.edits_in_place()
     }

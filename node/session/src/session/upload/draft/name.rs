@@ -19,10 +19,18 @@ use crate::session::mount::Mount;
 pub(crate) enum IfTaken {
     #[default]
     Replace,
+    /// Only the unchanged old version is replaced. The client may be appending, and has then asked to replace nothing.
+    ReplaceOld,
     Fail,
     /// The file stays as it is. Publishing fails unless the draft is empty.
     Yield,
     Append,
+}
+
+impl IfTaken {
+    pub(super) fn replaces(self) -> bool {
+        matches!(self, IfTaken::Replace | IfTaken::ReplaceOld)
+    }
 }
 
 #[derive(Default)]
@@ -121,7 +129,7 @@ impl Upload {
     pub(super) async fn check_publishable(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let is_resume = self.resumes_at_free_name();
         let is_edit = self.naming.lock().is_edit;
-        let needs_same_file = is_resume || is_edit || self.if_taken() == IfTaken::Append;
+        let needs_same_file = is_resume || is_edit || matches!(self.if_taken(), IfTaken::Append | IfTaken::ReplaceOld);
         if !needs_same_file || self.unstaged.is_cancelled() || self.is_unlinked() {
             return Ok(());
         }
@@ -135,7 +143,8 @@ impl Upload {
 
         // CLOSE can then append the draft to a file that has appeared.
         let folder = VPath::from_storage(self.target().1).parent();
-        if !is_resume && mount.edits_in_place() && allows(&mount.user()?, &folder, Permission::Overwrite) {
+        let may_join = !is_resume && self.if_taken() != IfTaken::ReplaceOld && mount.edits_in_place();
+        if may_join && allows(&mount.user()?, &folder, Permission::Overwrite) {
             return Ok(());
         }
 
@@ -144,7 +153,22 @@ impl Upload {
             return Ok(());
         }
 
-        self.check_same_file(mount, work).await
+        match self.if_taken() {
+            IfTaken::ReplaceOld => self.check_no_new_bytes(mount, work).await,
+            _ => self.check_same_file(mount, work).await,
+        }
+    }
+
+    /// Fails if the name holds bytes that have arrived since the OPEN. A collector may have taken the old version.
+    pub(super) async fn check_no_new_bytes(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        let Some(found) = self.at_name(mount, work).await? else { return Ok(()) };
+
+        // Only an edit in place changes the bytes and keeps the inode.
+        let version = |file: FileStat| (file.inode, mount.edits_in_place().then_some((file.size, file.mtime)));
+        if Some(version(found)) != self.old_version().map(version) {
+            return Err(changed_by_another());
+        }
+        Ok(())
     }
 
     /// Fails if the draft edits a file that has left its name. CLOSE can no longer publish such a draft.

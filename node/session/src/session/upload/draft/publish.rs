@@ -67,6 +67,9 @@ impl Upload {
             self.note_outcome(mount, self.staged.flush(self.durability(mount), &change.guard)).await?;
         }
         self.check_whole()?;
+        if self.if_taken() == IfTaken::ReplaceOld {
+            self.check_no_new_bytes(mount, change).await?;
+        }
         if self.is_pending_append() {
             self.authorize_new_file(mount, change).await?;
         }
@@ -155,7 +158,7 @@ impl Upload {
             return Ok(());
         }
 
-        let replaces = self.if_taken() == IfTaken::Replace && !self.has_old_bytes();
+        let replaces = self.if_taken().replaces() && !self.has_old_bytes();
         if replaces && allows(&mount.user()?, &path.parent(), Permission::Overwrite) {
             mount.keep_for_jobs(change, &path, Loss::Name).await?;
         }
@@ -199,7 +202,7 @@ impl Upload {
             rights,
             account: Arc::downgrade(&change.account),
             size: self.size.load(Ordering::Acquire),
-            is_exclusive: self.if_taken() != IfTaken::Replace,
+            is_exclusive: !self.if_taken().replaces(),
             further_charges: Default::default(),
         }))
     }

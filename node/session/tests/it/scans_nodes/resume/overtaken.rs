@@ -62,6 +62,42 @@ async fn a_resume_that_fails_at_its_close_blocks_the_name() {
 }
 
 #[tokio::test]
+async fn a_resumed_replacement_spares_bytes_that_arrive_meanwhile() {
+    for (is_new_file, writes_again) in [(true, true), (true, false), (false, true), (false, false)] {
+        let town = town_with(b"old").await;
+        town.interrupt("/f", b"one ").await;
+        let second = town.session(0).await;
+        size(&second, "/f").await;
+        let file = append(second.session(), b"two").await.unwrap();
+
+        if is_new_file {
+            std::fs::remove_file(town.path_of("f")).unwrap();
+        }
+        std::fs::write(town.path_of("f"), "other").unwrap();
+
+        if writes_again {
+            file.write(0, b"three"[..].into()).await.unwrap_err();
+        }
+        file.close().await.unwrap_err();
+        assert_eq!(town.on_disk("f").unwrap(), b"other");
+    }
+}
+
+#[tokio::test]
+async fn a_resumed_replacement_outlasts_the_collection_of_the_old_file() {
+    let town = town_with(b"old").await;
+    town.interrupt("/f", b"one ").await;
+    let second = town.session(0).await;
+    size(&second, "/f").await;
+    let file = append(second.session(), b"two").await.unwrap();
+
+    std::fs::remove_file(town.path_of("f")).unwrap();
+    file.close().await.unwrap();
+
+    assert_eq!(town.on_disk("f").unwrap(), b"one two");
+}
+
+#[tokio::test]
 async fn a_cut_upload_blocks_a_later_file_where_no_part_is_kept() {
     let upload_mode = flotilla_model::UploadMode::Resumable;
     let config = CoreConfig { keep_after: Duration::ZERO, keep: Duration::ZERO, upload_mode, ..CoreConfig::default() };
