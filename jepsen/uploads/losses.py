@@ -4,6 +4,7 @@ This check asks no reference, so it also finds a loss that OpenSSH shares. It fo
 """
 
 from dataclasses import dataclass, field
+from pathlib import PurePath
 
 from steps import RENAMES, Case, Event, Step, Tree, user_of
 
@@ -107,9 +108,9 @@ class Losses:
         return letters
 
     def aliases(self, name: str) -> set[str]:
-        """The stored tree does not show where a symlink leads. Sequences have only these two targets."""
+        """The stored tree does not show where a symlink leads. Sequences have only two relative targets."""
         if self.stored.get(name) == "symlink":
-            return {name, "a", "b"}
+            return {name, "a", "b", *(str(PurePath(name).with_name(target)) for target in "ab")}
         return {name}
 
     def own_handles(self, session: str, *names: str) -> list[Handle]:
@@ -136,9 +137,9 @@ class Losses:
         if name == step.name and isinstance(size, int) and may_append:
             append_offset = size
 
-        # This handle joins the session's open file, and goes on sharing it after the other's CLOSE.
-        if self.own_handles(step.session, step.name):
-            append_offset = None
+        # This handle joins the session's open file. Each goes on sharing it after the other's CLOSE.
+        for other in self.own_handles(step.session, step.name):
+            append_offset = other.append_offset = None
 
         handle = Handle(step, self.aliases(step.name), append_offset, replaces="trunc" in step.flags)
         self.handles[step.handle] = handle
