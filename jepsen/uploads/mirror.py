@@ -160,7 +160,9 @@ class Mirror:
 
         if step.verb in ["stat", "lstat"]:
             self.sizes[own] = event.answer.value if isinstance(event.answer.value, int) else 0
-            self.outdated.discard(own)
+            # LSTAT shows no progress, so the node keeps the size of the last STAT.
+            if step.verb == "stat":
+                self.outdated.discard(own)
             if event.answer.ok and event.answer != expected:
                 self.promised[own] = self.sizes[own]
             elif (step.verb == "lstat" or own in self.reading) and self.unfinished(*own):
@@ -465,6 +467,9 @@ class Mirror:
             for upload in self.at(name):
                 if upload.session == step.session:
                     upload.path = step.target
+            for upload in self.below(name):
+                if upload.session == step.session and upload.path:
+                    upload.path = step.target + upload.path.removeprefix(name)
         if step.verb == "remove":
             if self.unfinished(step.session, name):
                 answer = Answer()

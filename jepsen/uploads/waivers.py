@@ -181,6 +181,9 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
         return None if is_too_late else "a draft without TRUNC fails if the name has changed"
     if step.verb in ["close", "fsync"] and is_new and upload.start and not upload.has("append"):
         return "a new file cannot begin with a gap"
+    leaves_gap = upload.start is None and step.offset and not upload.has("append") and not upload.promised_size
+    if step.verb == "write" and is_new and upload.earlier and leaves_gap:
+        return "after its user's unfinished upload, that gap already fails the first write"
     is_extended = any(one.verb == "ftruncate" and one.size > upload.end for one in upload.held)
     if step.verb in ["close", "fsync"] and is_new and is_extended and upload.earlier:
         return "zeros cannot stand for the bytes of the user's unfinished upload"

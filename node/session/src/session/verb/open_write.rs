@@ -67,12 +67,12 @@ async fn open(
 
     let continues = action == Action::Continue;
     let rights = authorize(mount, work, &path, &mut flags, kind, found.stored.is_some(), continues)?;
-    mount.forget_stat(&path);
     mount.resumes().forget_size(&found);
     if let Some(stored) = &found.stored {
         mount.report_placeholder(&path, stored).await?;
     }
 
+    let name = path.clone();
     let opened = match action {
         Action::Create => exclusive(mount, &change, &rights, path, flags, attributes).await?,
         Action::NewDraft | Action::Continue => {
@@ -82,6 +82,9 @@ async fn open(
         _ if mount.edits_in_place() => Opened::InPlace(in_place(mount, &change, &rights, path, flags).await?),
         _ => open_version(mount, &change, &rights, path, flags, &found).await?,
     };
+
+    // Only an accepted OPEN uses the size up. A resume that repeats a failed one would else pass for an edit.
+    mount.forget_stat(&name);
     if action == Action::Create && !mount.edits_in_place() {
         return Ok(opened.file());
     }
