@@ -146,6 +146,8 @@ class Play:
             "KEY": str(self.site.key),
             "LOGIN": self.site.login,
             "PORT": str(self.line.port),
+            # Only a silent line needs a short timeout. After one, lftp repeats a slow store's rename, and then fails.
+            "LFTP_TIMEOUT": "10" if self.scenario.trouble == "silence" else "60",
         }
         seconds = RUN_SECONDS + (SLOW_SECONDS if self.scenario.trouble == "slow" else 0)
         words = ["timeout", "--signal", "KILL", str(seconds), "sh", "-c", command]

@@ -35,7 +35,7 @@ def curl(options: str, target: str = TARGET) -> str:
 
 
 def lftp(command: str) -> str:
-    settings = "set net:timeout 10; set net:max-retries 5; set net:reconnect-interval-base 2"
+    settings = "set net:timeout $LFTP_TIMEOUT; set net:max-retries 5; set net:reconnect-interval-base 2"
     login = f"set sftp:connect-program 'ssh {SSH_OPTIONS}'; open -u $LOGIN, sftp://127.0.0.1"
     return f'lftp --norc -c "{settings}; {login}; {command} $EXPORT -o {TARGET}"'
 

@@ -70,7 +70,7 @@ def test_seeded_jobs_have_only_the_known_faults(site_for, mode):
 @pytest.mark.long
 @pytest.mark.parametrize("name", STORES)
 def test_a_store_with_passing_faults_adds_none(request, cluster, name):
-    # These two servers are slow. With more jobs, a rename outlasts lftp's timeout of 10 s.
+    # These two servers are slow. With more jobs, a rename outlasts lftp's timeout after a silence.
     threads = 4 if name in ["swift", "tahoe"] else THREADS
 
     assert_only_known_faults(name, behind_faults(cluster, request.getfixturevalue(name)), SEEDS[:100], threads)
