@@ -160,9 +160,7 @@ class Mirror:
 
         if step.verb in ["stat", "lstat"]:
             self.sizes[own] = event.answer.value if isinstance(event.answer.value, int) else 0
-            # LSTAT shows no progress, so the node keeps the size of the last STAT.
-            if step.verb == "stat":
-                self.outdated.discard(own)
+            self.outdated.discard(own)
             if event.answer.ok and event.answer != expected:
                 self.promised[own] = self.sizes[own]
             elif (step.verb == "lstat" or own in self.reading) and self.unfinished(*own):
