@@ -67,7 +67,6 @@ async fn open(
 
     let continues = action == Action::Continue;
     let rights = authorize(mount, work, &path, &mut flags, kind, found.stored.is_some(), continues)?;
-    mount.resumes().forget_size(&found);
     if let Some(stored) = &found.stored {
         mount.report_placeholder(&path, stored).await?;
     }
@@ -85,6 +84,7 @@ async fn open(
 
     // Only an accepted OPEN uses the size up. A resume that repeats a failed one would else pass for an edit.
     mount.forget_stat(&name);
+    mount.resumes().forget_size(&found);
     if action == Action::Create && !mount.edits_in_place() {
         return Ok(opened.file());
     }

@@ -38,6 +38,12 @@ async fn with_permission(
             _ => Told::NoSize,
         };
         mount.note_stat(path, told);
+    } else if view == StatView::Listing
+        && let Ok(ShownStat { stat: FileStat { kind: FileKind::File, size, .. }, size_withheld: None }) = &shown
+        && matches!(mount.last_stat(&path), Told::Size(_))
+    {
+        // An LSTAT alone announces no resume. But it renews an earlier size, which would else count as outdated.
+        mount.note_stat(path, Told::Size(*size));
     }
     shown
 }

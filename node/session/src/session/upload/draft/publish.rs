@@ -109,6 +109,11 @@ impl Upload {
             }
         };
 
+        // The commits and the hook above take time, and a file that has arrived meanwhile must stay too.
+        if self.if_taken() == IfTaken::ReplaceOld {
+            self.check_no_new_bytes(mount, change).await?;
+        }
+
         // Register the inode before another session can find and remove the file.
         let inode_handle =
             mount.session.services.open_inodes.enter(mount.account_id, mount.session.epoch(), self.staged.inode());
