@@ -114,7 +114,7 @@ impl StoreRequest {
     pub fn at(&self, base: &str) -> VfsResult<Request<Bytes>> {
         let has_path = self.target.starts_with('/') || base.matches('/').count() > 2;
         let url = [base, if has_path { "" } else { "/" }, &self.target].concat();
-        let mut request = Request::builder().method(&self.method).uri(url).header("user-agent", "flotilla");
+        let mut request = Request::builder().method(&self.method).uri(url);
         if [Method::PUT, Method::POST].contains(&self.method) {
             request = request.header("content-length", self.body.len());
         }

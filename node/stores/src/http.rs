@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_vfs::{Buffer, VfsError, VfsResult};
-use http::{Request, Response, StatusCode, Uri};
+use http::header::USER_AGENT;
+use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body as _, Incoming};
@@ -91,6 +92,9 @@ impl Http {
 
     /// Sends a request and waits for the response headers. The caller must apply a timeout.
     pub(crate) async fn begin(&self, mut request: Request<Body>) -> VfsResult<Response<Incoming>> {
+        // Common firewall rules refuse a request without this header.
+        request.headers_mut().entry(USER_AGENT).or_insert(HeaderValue::from_static("flotilla"));
+
         let connection = capture_connection(&mut request);
         let response = self.client.request(request).await;
 
