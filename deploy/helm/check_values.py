@@ -80,7 +80,7 @@ def every_value_is_known_and_no_other() -> None:
 
 def a_misspelled_restriction_is_refused_and_other_unknown_values_are_named() -> None:
     for value in MISSPELLED:
-        assert value.partition("=")[0].rpartition(".")[2] in refusal("--set", value), value
+        assert value.partition("=")[0].rpartition(".")[2] in refusal("--set", f"networkPolicy.enabled=false,{value}"), value
 
     for value in ["replica=5", "sftp.service.nodePort=30022", "networkPolicy.enable=false", "resource.cpu=1"]:
         assert f"WARNING: the value {value.partition('=')[0]} is unknown" in helm("--set", value).stdout, value
@@ -88,6 +88,11 @@ def a_misspelled_restriction_is_refused_and_other_unknown_values_are_named() -> 
     assert "LoadBalancer" in refusal(*BUCKET, "--set", "sftp.service.type=NodePort")
     assert "a list" in refusal("--set", "sftp.service.loadBalancerSourceRanges=192.0.2.0/24")
     assert "terminationGracePeriodSeconds to 85" in helm("--set", "preStopSeconds=25").stdout
+
+
+def the_ports_between_nodes_are_closed_unless_the_policy_is_turned_off() -> None:
+    assert "NetworkPolicy" in render()
+    assert "NetworkPolicy" not in render("--set", "networkPolicy.enabled=false")
 
 
 def the_share_can_go_only_beside_an_object_store() -> None:
@@ -163,6 +168,7 @@ def more_replicas_restart_no_pod() -> None:
 if __name__ == "__main__":
     every_value_is_known_and_no_other()
     a_misspelled_restriction_is_refused_and_other_unknown_values_are_named()
+    the_ports_between_nodes_are_closed_unless_the_policy_is_turned_off()
     the_share_can_go_only_beside_an_object_store()
     absent_values_mean_the_old_behaviour()
     the_usual_values_reach_their_objects()

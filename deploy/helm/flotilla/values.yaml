@@ -122,9 +122,10 @@ portal:
 # This has not been tried on a network with IPv6.
 ipv6: false
 
-# Closes the ports for consensus and for FTP's relay to all but the cluster's own pods.
+# Closes the ports for consensus and for FTP's relay to all but the cluster's own pods. It admits only Flotilla's own
+# ports, so a sidecar's port needs a NetworkPolicy of yours.
 networkPolicy:
-  enabled: false
+  enabled: true
 
 # Raft log, snapshots, up to 5 GiB of history, and the node's identity. On a disk of its own, not on NFS.
 data:

@@ -41,4 +41,3 @@ ftp:
   firstPassivePort: 61000
   portsPerPod: 4
 portal: {enabled: true, tlsSecret: portal-tls, publicUrl: "https://files.example.com", proxyProtocol: required}
-networkPolicy: {enabled: true}

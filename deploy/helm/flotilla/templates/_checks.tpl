@@ -18,6 +18,11 @@ nodeSelector tolerations podAnnotations podLabels
 podMonitor.enabled podMonitor.tokenSecret podMonitor.labels podMonitor.tlsConfig prometheusRule.enabled prometheusRule.labels
 {{- end }}
 
+{{/* Prints a word unless the NetworkPolicy is turned off. */}}
+{{- define "flotilla.hasPolicy" -}}
+{{- if ne (toString (.Values.networkPolicy).enabled) "false" }}yes{{ end }}
+{{- end }}
+
 {{/* Prints the path of each unknown value below `values`, and a space. Fails for one that was meant to close a port. */}}
 {{- define "flotilla.unknownBelow" -}}
 {{- range $key, $value := .values }}
@@ -48,7 +53,7 @@ podMonitor.enabled podMonitor.tokenSecret podMonitor.labels podMonitor.tlsConfig
 {{- end }}
 
 {{- $known := regexSplit "\\s+" (include "flotilla.knownValues" .) -1 }}
-{{- $walk := dict "values" .Values "prefix" "" "known" $known "hasPolicy" (.Values.networkPolicy).enabled }}
+{{- $walk := dict "values" .Values "prefix" "" "known" $known "hasPolicy" (include "flotilla.hasPolicy" .) }}
 {{- range include "flotilla.unknownBelow" $walk | splitList " " | compact }}
 WARNING: the value {{ . }} is unknown, and has no effect.
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if (.Values.networkPolicy).enabled }}
+{{- if include "flotilla.hasPolicy" . }}
 # Only the cluster's own pods reach the ports between nodes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
