@@ -299,6 +299,15 @@ before=$(on sftp3 systemctl show --property=MainPID --value flotilla)
 install_again sftp3 && is_ready sftp3 || { cat "$work/sftp3/apt" >&2; fail "the upgrade of sftp3"; }
 [ "$(on sftp3 systemctl show --property=MainPID --value flotilla)" != "$before" ] || fail "the old program still runs"
 
+say "an upgrade fails, and restarts nothing, if the new program refuses the configuration"
+before=$(on sftp3 systemctl show --property=MainPID --value flotilla)
+on sftp3 sh -c 'mkdir -p /etc/flotilla/conf.d && printf "[admin]\nrevoke_as_sftpgo = false\n" >/etc/flotilla/conf.d/refused.toml'
+if install_again sftp3; then fail "the upgrade has passed"; fi
+grep -q admin.revoke_as_sftpgo "$work/sftp3/apt" || { cat "$work/sftp3/apt" >&2; fail "the key is not named"; }
+[ "$(on sftp3 systemctl show --property=MainPID --value flotilla)" = "$before" ] || fail "the node was restarted"
+on sftp3 rm /etc/flotilla/conf.d/refused.toml
+on sftp3 dpkg --configure flotilla >/dev/null && is_ready sftp3 || fail "the corrected upgrade"
+
 say "a removed node says so and takes no change"
 admin cluster remove 3 >/dev/null 2>&1
 wait_for 20 "sftp3 says that it was removed" says sftp3 "node 3 was removed"
