@@ -59,7 +59,7 @@ pub enum Verb {
     ListLinks,
     RevokeLink,
     ListBindings,
-    /// Sets or removes the name by which a person signs on as a user.
+    /// Sets or removes the name by which a person signs on as a user. An admin with a role may only remove it.
     SetBinding,
     GetStatus,
     CreateToken,
@@ -184,8 +184,6 @@ impl Verb {
             Verb::GetMove | Verb::ListMoves => true,
             // A directory may give homes and groups that a tenant's admin cannot.
             Verb::ResetDirectoryUser | Verb::CheckDirectories => true,
-            // A tenant could lead any person of the provider into its own account, and get that person's files.
-            Verb::ListBindings | Verb::SetBinding => true,
             // One hook serves all roles.
             Verb::ListActions | Verb::ResendActions | Verb::DismissActions => true,
             Verb::Record(act, RecordKind::Group | RecordKind::Folder) => {
@@ -372,6 +370,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Tokens/Logout", Verb::Logout),
     ("/flotilla.admin.v1.Tokens/ChangePassword", Verb::ChangePassword),
     ("/flotilla.admin.v1.Tokens/CreateToken", Verb::CreateToken),
+    ("/flotilla.admin.v1.Tokens/KeepToken", Verb::CreateToken),
     ("/flotilla.admin.v1.Tokens/ListTokens", Verb::ListTokens),
     ("/flotilla.admin.v1.Tokens/DeleteToken", Verb::DeleteToken),
     ("/flotilla.admin.v1.Backups/SaveBackup", Verb::SaveBackup),

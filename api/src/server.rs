@@ -1,5 +1,4 @@
-//! The admin listener. gRPC and REST require a token, and health checks do not. Metrics require one except from
-//! loopback.
+//! The admin listener. gRPC, REST and the metrics require a token, and health checks do not.
 
 mod accept;
 mod client;
@@ -13,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -43,7 +42,7 @@ type ProxyCheck = Arc<dyn Fn(IpAddr) -> bool + Send + Sync>;
 
 /// The listener settings of an [`ApiServer`].
 pub struct Config {
-    /// The address of the admin listener. Loopback clients can read metrics without a token.
+    /// The address of the admin listener.
     pub listen: SocketAddr,
     /// The TLS settings. Without them, `listen` must be a loopback address.
     pub tls: Option<Arc<Tls>>,
@@ -115,7 +114,7 @@ impl ApiServer {
         let calls = grpc::routes(Arc::clone(&service), readiness, shutdown.clone()).layer(logged.clone());
         let rest = rest::routes(Arc::clone(&service), shutdown.clone()).layer(logged.clone());
         let calls = rest.merge(calls);
-        let on_socket = calls.clone().route("/livez", get(livez));
+        let on_socket = calls.clone().route("/livez", get(livez)).merge(metrics.clone());
         let local = config.local.map(|path| LocalListener::bind(&path, without_last_slash(on_socket))).transpose()?;
         let from_floor = axum::middleware::from_fn_with_state(Arc::clone(&service), refuse_below_floor);
         let console = config.console.map(|routes| routes.route_layer(from_floor)).unwrap_or_default();
@@ -253,17 +252,15 @@ async fn healthz(State(health): State<Health>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, reasons.join("\n")).into_response()
 }
 
-/// Serves the metrics. They contain no user names but reveal much about the cluster, so remote callers need the
-/// permission of [`Verb::GetStatus`].
-async fn render(State(health): State<Health>, peer: ConnectInfo<SocketAddr>, request: Request) -> Response {
+/// Serves the metrics, which reveal much about the cluster. Loopback needs a token too, because a proxy on this machine
+/// brings every client from there.
+async fn render(State(health): State<Health>, request: Request) -> Response {
     let Some((metrics, service)) = health.metrics else { return StatusCode::NOT_FOUND.into_response() };
-    if !peer.ip().is_loopback()
-        && let Err(error) = service
-            .authorize(request.headers(), &Origin::of(request.extensions()), Some(Verb::GetStatus))
-            .await
-            .map_err(rest::ErrorResponse)
-    {
-        return error.into_response();
+    let (head, _) = request.into_parts();
+    let origin = Origin::of(&head.extensions);
+
+    match service.authorize(&head.headers, &origin, Some(Verb::GetStatus)).await {
+        Ok(_) => metrics.render().into_response(),
+        Err(error) => rest::ErrorResponse(error).into_response(),
     }
-    metrics.render().into_response()
 }

@@ -67,6 +67,12 @@ impl AppliedChange {
         }
     }
 
+    /// Builds the result for a request that needs no change of the state at `index`.
+    pub(crate) fn needless(index: LogIndex, id: Option<RequestId>) -> AppliedChange {
+        let request_id = id.unwrap_or_else(new_request_id);
+        AppliedChange { index, is_repeated: false, request_id, done: CommandOutput::Nothing, unconfirmed: Vec::new() }
+    }
+
     /// Merges another outcome into this one, keeping the later index and all unconfirmed nodes.
     pub fn merge(mut self, other: AppliedChange) -> AppliedChange {
         self.index = self.index.max(other.index);
@@ -156,9 +162,10 @@ pub struct Service {
     /// What the node's FTP listeners offer. It is `None` only in tests.
     ftp: Option<dry_run::FtpOffer>,
     lacks_portal: bool,
-    has_portal_sign_on: bool,
+    /// The `name_claim` of the portal's sign-on, if the node has one.
+    portal_name_claim: Option<String>,
     min_password_length: usize,
-    revokes_as_sftpgo: bool,
+    has_strict_api_keys: bool,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
     pub(crate) loads: progress::Loads,
@@ -189,9 +196,9 @@ impl Service {
             core: None,
             ftp: None,
             lacks_portal: false,
-            has_portal_sign_on: false,
+            portal_name_claim: None,
             min_password_length: 0,
-            revokes_as_sftpgo: false,
+            has_strict_api_keys: false,
             begun: tokio::time::Instant::now(),
             loads: progress::Loads::default(),
             reports: monitor::ReportCache::default(),
@@ -205,13 +212,9 @@ impl Service {
         Service { min_password_length, ..self }
     }
 
-    pub fn with_revocations_of_sftpgo(self, revokes_as_sftpgo: bool) -> Service {
-        Service { revokes_as_sftpgo, ..self }
-    }
-
-    /// Returns whether the requests that end a credential in SFTPGo do so here.
-    pub(crate) fn revokes_as_sftpgo(&self) -> bool {
-        self.revokes_as_sftpgo
+    /// Sets whether an admin's own API keys need `allow_api_key_auth` too.
+    pub fn with_strict_api_keys(self, has_strict_api_keys: bool) -> Service {
+        Service { has_strict_api_keys, ..self }
     }
 
     /// Adds the node's archive. Without it, the history reaches only as far back as the replicated state.

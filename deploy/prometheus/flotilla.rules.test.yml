@@ -706,6 +706,19 @@ tests:
     input_series:
       - {series: 'flotilla_automations_stopped{instance="n1",job="flotilla"}', values: '0x19'}
       - {series: 'flotilla_removals_stopped{instance="n1",job="flotilla"}', values: '1x9 0x9'}
+  - name: a person's old token is named until it is kept (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 15m, alertname: FlotillaTokenEnds, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaTokenEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, token: nightly}
+            exp_annotations:
+              summary: The token nightly ends at 2027-01-15 08:00:00 +0000 UTC
+              description: A person has made it after a sign-on. Replace it, remove it, or run `flotilla token keep` on a node.
+    input_series:
+      - {series: 'flotilla_token_ends_seconds{instance="n1",job="flotilla",token="nightly"}', values: '1800000000x9 0x9'}
   - name: automations name removed users until they are changed (written series)
     interval: 1m
     alert_rule_test:

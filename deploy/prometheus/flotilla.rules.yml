@@ -199,6 +199,12 @@ groups:
         annotations:
           summary: A restore has stopped automations or removals
           description: Check the retention rules, and run `flotilla cluster allow-removals`. For each automation, use `flotilla automation run`, and then `update --enable` or `update --disable`.
+      - alert: FlotillaTokenEnds
+        expr: max by (job, token) (flotilla_token_ends_seconds{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The token {{ $labels.token }} ends at {{ $value | humanizeTimestamp }}"
+          description: A person has made it after a sign-on. Replace it, remove it, or run `flotilla token keep` on a node.
       - alert: FlotillaAutomationMailRefused
         expr: max by (job) (flotilla_automation_addresses_refused{job="flotilla"}) > 0
         labels: {severity: warning}

@@ -26,7 +26,9 @@ def test_a_former_home_goes_to_another_role_only_while_it_is_empty(cluster, crea
     ok(cluster.rest("DELETE", f"users/{member['username']}"))
 
     assert tenant.rest("POST", "users", cluster.record(username=claim["username"])).status_code == 403
-    assert "former home" in cluster.rest("POST", "users", member | {"role": tenant.role}).text
+    assert "is not empty" in cluster.rest("POST", "users", member | {"role": tenant.role}).text
+    confirmed = member | {"role": tenant.role, "home_dir": f"{claim['home_dir']}/other"}
+    assert "former home" in cluster.rest("POST", "users", confirmed).text
 
 
 def test_a_folder_in_a_tenants_home_is_mounted_only_after_that_home_is_confirmed(cluster, create, tenant, user_with):
@@ -60,7 +62,8 @@ def test_ceilings_outlast_a_put_that_omits_them_and_keep_stored_files_counted(cl
 
 def test_a_tenant_does_not_keep_a_group_from_being_removed(cluster, create, tenant):
     group = create("groups")
-    member = tenant.add(groups=[{"name": group, "type": 3}])
+    member = tenant.add()
+    ok(cluster.rest("PUT", f"users/{member['username']}", member | {"groups": [{"name": group, "type": 3}]}))
     cluster.cli("group", "remove", group)
     assert not cluster.get(f"users/{member['username']}").get("groups")
 

@@ -22,10 +22,9 @@ def test_pod_0_with_a_new_volume_waits_for_its_removal_and_then_joins(installed)
     with traffic(installed):
         installed.run(lose)
         installed.wait_for_log(0, f"flotilla cluster remove {old}")
-        said = installed.run("exec 2>&1", remove.replace(" ID", f" {old}"))
+        installed.run(remove.replace(" ID", f" {old}"))
         installed.finds_a_whole_cluster()
 
-    assert "still knows the join secret" in said
     assert cluster_id(installed) == cluster
 
 
@@ -74,16 +73,20 @@ def test_a_changed_secret_reaches_the_members_without_a_restart(installed):
     old = installed.node_id(0, asked=1)
     installed.run("kubectl get secret join -o jsonpath='{.data.secret}' | base64 -d >old.secret")
 
-    installed.run(*manual("After a theft"))
+    remove, change, lose = manual("After a theft")
 
-    thief = f"""cd "$(mktemp -d)"; umask 077; cat >secret
-        FLOTILLA_NODE__DATA=$PWD/data FLOTILLA_JOIN__SECRET_FILE=$PWD/secret \\
-          flotilla join --with-secret --timeout 1 --contact {installed.pod_address(1)}:8082"""
-    said = installed.run(f"! kubectl exec -i sftp-flotilla-2 -- sh -c '{thief}' <old.secret 2>&1")
-    assert "has another join secret" in said
+    def thiefs_refusal():
+        thief = f"""cd "$(mktemp -d)"; umask 077; cat >secret
+            FLOTILLA_NODE__NAME=sftp-flotilla-0 FLOTILLA_NODE__DATA=$PWD/data FLOTILLA_JOIN__SECRET_FILE=$PWD/secret \\
+              flotilla join --with-secret --timeout 1 --contact {installed.pod_address(1)}:8082"""
+        return installed.run(f"! kubectl exec -i sftp-flotilla-2 -- sh -c '{thief}' <old.secret 2>&1")
 
-    lose, remove = manual("Replace a pod's volume")
-    installed.run(lose, remove.replace(" ID", f" {old}"))
+    installed.run(remove.replace(" ID", f" {old}"))
+    assert "a removed node knows this join secret" in thiefs_refusal()
+    installed.run(change)
+    assert "has another join secret" in thiefs_refusal()
+
+    installed.run(lose)
     installed.finds_a_whole_cluster()
 
 

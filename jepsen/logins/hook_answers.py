@@ -80,6 +80,11 @@ KEYS_ONLY = [
     Step(user(), KEY, IN),
     Step("", "given", OUT),
 ]
+# A program's empty answer accepts no password.
+EXTERNAL_AUTH_PROGRAM = [
+    step._replace(here=OUT, there=step.here) if step.answer == "" and step.credential not in [KEY, OTHER_KEY] else step
+    for step in EXTERNAL_AUTH
+]
 PRE_LOGIN = [
     Step("", "right", OUT),
     Step(user(password="right", public_keys=LISTED), "wrong", OUT),
@@ -106,7 +111,7 @@ SCRIPTS = [
     pytest.param(directory, steps, id=directory)
     for directory, steps in {
         "auth": EXTERNAL_AUTH,
-        "auth-program": EXTERNAL_AUTH,
+        "auth-program": EXTERNAL_AUTH_PROGRAM,
         "keys": KEYS_ONLY,
         "pre": PRE_LOGIN,
         "pre-program": PRE_LOGIN,

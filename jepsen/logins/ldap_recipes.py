@@ -9,7 +9,7 @@ from support.processes import Processes, free_port, run, soon
 from support.servers import ok
 
 MANUAL = (Path(__file__).parents[2] / "docs/directories.md").read_text()
-OPENLDAP, PPOLICY, ACTIVE_DIRECTORY = re.findall(r"```toml\n(.*?)```", MANUAL, re.DOTALL)[:3]
+OPENLDAP, ACTIVE_DIRECTORY = re.findall(r"```toml\n(.*?)```", MANUAL, re.DOTALL)[:2]
 CREDENTIALS_ONLY = re.search(r"## A table whose passwords LDAP checks.*?```toml\n(.*?)```", MANUAL, re.DOTALL)[1]
 BASE, SERVICE_PASSWORD = "dc=example,dc=com", "Service-password-1"
 SLAPD = """include /etc/ldap/schema/core.schema

@@ -60,6 +60,17 @@ allowed_groups = ['*']
 allowed_folders = ['*']
 allowed_roles = ['*']
 """
+# It prints what its service has left in a file, and ends with 0 even if there is none.
+PROGRAM_HOOK = """
+[[directory]]
+name = 'program'
+kind = 'external-auth'
+scope = 'password'
+hook = '/bin/sh'
+args = ['-c', 'cat {folder}/answer.$SFTPGO_AUTHD_USERNAME.$SFTPGO_AUTHD_PASSWORD 2>/dev/null; true']
+home_below = '{homes}'
+"""
+CONSOLE_ADMINS = "admins = [{ claim = 'groups', value = 'it', admin = 'it' }]\n"
 EXTERNAL_LOGIN_SECONDS = 600
 
 
@@ -75,7 +86,8 @@ def modify(ldap, dn, verb, attribute, value):
 class Node(PortalCluster):
     def section(self, node, listeners):
         portal = super().section(node, listeners) + f"public_url = '{self.url(node)}'\n"
-        return portal + self.provider.settings("portal", self.folder)
+        console = "[admin]\npublic_url = 'http://localhost:1'\n" + self.provider.settings("admin", self.folder)
+        return portal + self.provider.settings("portal", self.folder) + console + CONSOLE_ADMINS
 
     def start(self, ldap, etc):
         self.provider = Provider()
@@ -91,6 +103,7 @@ class Node(PortalCluster):
         settings = (LDAP + LDAP_SERVER).format(homes=self.homes, ldap=ldap, groups=", ".join(mappings))
         for kind, seconds in [("pre-login", 1), ("external-auth", EXTERNAL_LOGIN_SECONDS)]:
             settings += HOOK.format(kind=kind, seconds=seconds, url=self.hooks.url, homes=self.homes)
+        settings += PROGRAM_HOOK.format(folder=self.folder, homes=self.homes)
         super().start(nodes=1, per_node={0: settings + (etc / "flotilla.toml").read_text()})
 
         self.share.mkdir()
@@ -183,7 +196,7 @@ class Account:
         ok(self.node.rest("PUT", f"users/{self.name}", user))
 
     def close(self):
-        self.node.rest("DELETE", f"users/{self.name}")
+        self.node.rest("DELETE", f"users/{self.name}?may_return=true")
 
 
 class ByAdmin(Account):
@@ -222,6 +235,14 @@ class InLdap(Account):
         if kind == "removal":
             self.exists = False
             self.node.ldap.tool("ldapdelete", self.dn)
+        elif kind == "lock":
+            modify(self.node.ldap, self.dn, "add", "pwdAccountLockedTime", "000001010000Z")
+        elif kind == "leaving":
+            # Whoever got in without a group would find this file in place of the mount.
+            (self.node.homes / self.name / "share").mkdir(parents=True, exist_ok=True)
+            (self.node.homes / self.name / "share/file").write_text(CONTENT)
+            for group in self.groups:
+                modify(self.node.ldap, f"cn={group},o=test", "delete", "member", self.dn)
         elif kind in attributes:
             modify(self.node.ldap, self.dn, "replace", attributes[kind], "locked")
         else:
@@ -250,7 +271,9 @@ class ByExternalAuth(Account):
         self.node.hooks.answers["external-auth", self.name] = self.answer
 
     def answer(self, asked):
-        if asked["public_key"]:
+        if "-cert-v01@openssh.com " in asked["public_key"]:
+            is_right = True
+        elif asked["public_key"]:
             is_right = any(key.startswith(asked["public_key"].strip()) for key in self.fields["public_keys"])
         else:
             is_right = (asked["password"], self.fields["password"]) == (PASSWORD, PASSWORD_HASH)

@@ -200,11 +200,11 @@ class Way:
 
 
 LOGIN = "a login by password or key"
-VOUCHED = "a login by certificate or behind sshd"
+CERTIFICATE = "a login by certificate"
 TICKET = "a browser's login or an API token"
 SESSION = "an open session"
 
-ACCOUNT = ["removal", "disabling", "expiry", "address"]
+ACCOUNT = ["removal", "disabling", "expiry", "address", "lock", "leaving"]
 FILE = ["group", "mount", "permission", "pattern"]
 SSH = [*ACCOUNT, *FILE, "ssh"]
 FTP = [*ACCOUNT, *FILE, "ftp", "password", "method"]
@@ -214,11 +214,11 @@ LINK = [*ACCOUNT, *FILE, "http", "portal", "sharing"]
 WAYS = {
     "sftp by password": Way(LOGIN, [*SSH, "password", "method"], partial(openssh, "sftp", "password")),
     "sftp by key": Way(LOGIN, [*SSH, "key"], partial(openssh, "sftp", "key")),
-    "sftp by certificate": Way(VOUCHED, [*SSH, "certificates"], partial(openssh, "sftp", "certificates")),
+    "sftp by certificate": Way(CERTIFICATE, [*SSH, "certificates"], partial(openssh, "sftp", "certificates")),
     "scp by password": Way(LOGIN, [*SSH, "password", "method"], partial(openssh, "scp -O", "password")),
     "scp by key": Way(LOGIN, [*SSH, "key"], partial(openssh, "scp -O", "key")),
-    "scp by certificate": Way(VOUCHED, [*SSH, "certificates"], partial(openssh, "scp -O", "certificates")),
-    "sshd": Way(VOUCHED, SSH, behind_sshd),
+    "scp by certificate": Way(CERTIFICATE, [*SSH, "certificates"], partial(openssh, "scp -O", "certificates")),
+    "sshd": Way("a login behind sshd", SSH, behind_sshd),
     "ftp": Way(LOGIN, FTP, partial(anew, ftp_session)),
     "basic": Way(LOGIN, PORTAL + FILE, partial(anew, basic_session)),
     "token": Way(TICKET, PORTAL + FILE, lambda *both: gets(with_token(*both))),

@@ -134,13 +134,17 @@ def test_adding_one_protocol_lifts_no_block_of_the_other(cluster):
     assert not admitted(cluster, "127.0.10.1")
 
 
-def test_a_block_stops_new_logins_and_the_narrowest_entry_decides(cluster, user):
+def test_a_block_ends_sessions_and_stops_new_logins_and_the_narrowest_entry_decides(cluster, user):
     session, waiting = user.ftp(1, "off", source="127.0.4.1"), Ftp(cluster.listeners[2]["off"], source="127.0.4.1")
+    bystander = user.ftp(1, "off")
     cluster.cli("ban", "add", "127.0.4.9/24", "--description", "scanner")
     cluster.cli("ban", "add", "127.0.4.7", "--safe", "--protocol", "ssh")
     with waiting:
         pytest.raises(ftplib.error_perm, waiting.login, user.name, PASSWORD, secure=False)
-    assert (session.pwd(), user.refusals()) == ("/", {"blocked"})
+    assert user.refusals() == {"blocked"}
+    soon(lambda: [one["remote_address"].split(":")[0] for one in user.sessions()] == ["127.0.0.1"])
+    pytest.raises((OSError, EOFError, ftplib.Error), session.pwd)
+    assert bystander.pwd() == "/"
     assert ok(cluster.rest("DELETE", "logins/held/127.0.4.1")).json()["warnings"] == [
         "127.0.4.0/24 stays on the block list"
     ]

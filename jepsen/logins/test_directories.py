@@ -122,7 +122,7 @@ def test_a_program_vouches_for_a_key_but_an_offer_writes_nothing(nodes, name, tm
     assert nodes.variables("auth-program", name) == {f"SFTPGO_AUTHD_{key}": value for key, value in facts.items()}
     assert attempt(nodes, name, node=1) == UNAVAILABLE, "the second node lacks this directory"
     says_no = """echo '{"username": ""}'; exit 1"""
-    for script, code in [("", ACCEPTED), (says_no, REFUSED), ("exit 1", UNAVAILABLE), ("yes", UNAVAILABLE)]:
+    for script, code in [("", UNAVAILABLE), (says_no, REFUSED), ("exit 1", UNAVAILABLE), ("yes", UNAVAILABLE)]:
         nodes.script("auth-program", name, script)
         assert attempt(nodes, name, "$(a) 'b") == code, script
     assert nodes.variables("auth-program", name)["SFTPGO_AUTHD_PASSWORD"] == "$(a) 'b"
@@ -141,7 +141,7 @@ def test_an_empty_answer_leaves_a_key_to_the_stored_keys(nodes, name, other_key,
         foreign = paramiko.PKey.from_path(other_key)
         pytest.raises(paramiko.AuthenticationException, unannounced.auth_publickey, name, foreign)
     assert openssh(user, "PasswordAuthentication=no") and putty(user) and nodes.client(name).listdir() == []
-    assert attempt(nodes, name, "checked by the hook") == ACCEPTED
+    assert attempt(nodes, name, "checked by the hook") == (ACCEPTED if directory == "auth" else UNAVAILABLE)
     nodes.says(directory, name, json.dumps(whole(name)))
     assert attempt(nodes, name) == ACCEPTED
     nodes.says(directory, name, nothing)

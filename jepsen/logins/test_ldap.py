@@ -4,15 +4,15 @@ import base64
 import contextlib
 import json
 import os
-import re
 import shutil
 import socket
 import time
+from pathlib import Path
 from types import SimpleNamespace
 
 import paramiko
 import pytest
-from ldap_recipes import ACTIVE_DIRECTORY, BASE, OPENLDAP, PPOLICY, ExampleLdap, RecipeNode, SambaDomain
+from ldap_recipes import ACTIVE_DIRECTORY, BASE, OPENLDAP, ExampleLdap, RecipeNode, SambaDomain
 from support.cluster import Client
 from support.directories import ACCEPTED, REFUSED, UNAVAILABLE, attempt, reason
 from support.ftp_clients import PASSWORD
@@ -29,6 +29,7 @@ home_below = "/srv/flotilla/more"
 ca_file = "/etc/flotilla/ldap-ca.pem"
 timeout_seconds = 2
 groups = [
+  { name = "everybody" },
   { name = "remote", member_of = 'CN=Staff\\, remote, ou=groups,dc=example,dc=com' },
   { name = "hidden", member_of = "cn=hidden,ou=groups,dc=example,dc=com" },
   { name = "remote", member_of = "cn=gone,ou=groups,dc=example,dc=com", optional = true },
@@ -58,7 +59,9 @@ def ldap(tmp_path_factory):
 def node(tmp_path_factory, ldap):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         more = MORE.replace("%silent%", f"ldaps://127.0.0.1:{silent.getsockname()[1]}")
-        yield from RecipeNode(tmp_path_factory.mktemp("node")).serve(OPENLDAP + more, ldap)
+        for node in RecipeNode(tmp_path_factory.mktemp("node")).serve(OPENLDAP + more, ldap):
+            ok(node.rest("POST", "groups", {"name": "everybody"}))
+            yield node
 
 
 @pytest.fixture
@@ -87,13 +90,10 @@ def test_the_recipe_gives_passwords_keys_and_groups_without_overlays(node, ldap,
     assert log_in(node, name).listdir() == ["books"]
 
 
-def test_the_ppolicy_filter_keeps_out_only_whom_an_admin_has_locked(tmp_path_factory):
-    # The filter needs the overlay, and finds nobody without it. It must not exclude `pwdAccountLockedTime=*`.
-    # Only a bind ends a lockout after wrong passwords, so that lockout would then last for good.
-    recipe = re.sub("filter = .*\n", PPOLICY, OPENLDAP)
+def test_only_an_admins_lock_stops_a_key(tmp_path_factory):
     with (
         serving(ExampleLdap(tmp_path_factory.mktemp("ppolicy")), True) as ldap,
-        serving(RecipeNode(tmp_path_factory.mktemp("node")), recipe, ldap) as node,
+        serving(RecipeNode(tmp_path_factory.mktemp("node")), OPENLDAP, ldap) as node,
     ):
         ldap.group("audit", person := ldap.person("ann", f"sshPublicKey: {node.public_key}"))
         assert [attempt(node, "ann", password) for password in ["wrong", "wrong", PASSWORD]] == [REFUSED] * 3
@@ -102,7 +102,7 @@ def test_the_ppolicy_filter_keeps_out_only_whom_an_admin_has_locked(tmp_path_fac
         assert attempt(node, "ann") == ACCEPTED, "the lockout has run out"
         ldap.replace(person, "pwdAccountLockedTime", "000001010000Z")
         pytest.raises(paramiko.AuthenticationException, node.client, "ann")
-        assert "the filter leaves it out" in node.check("ann")["reason"]
+        assert "its entry is locked" in node.check("ann")["reason"]
         ldap.kill("slapd")
         pytest.raises(CommandFailed, node.sftp, "ann", "ls").match("try again later")
 
@@ -157,7 +157,7 @@ def test_a_new_entry_gets_an_old_name_only_from_an_admin(node, ldap, name):
     ldap.person(name)
     assert attempt(node, name) == REFUSED and "another entry" in reason(node, name)
     assert log_in(node, f"old.{name}").listdir() == ["private"]
-    ok(node.rest("DELETE", f"users/{name}"))
+    ok(node.rest("DELETE", f"users/{name}?may_return=true"))
     assert attempt(node, name) == REFUSED
     node.cli("directory", "link", name)
     assert [log_in(node, typed).listdir() for typed in [name, f"old.{name}"]] == [["private"], []]
@@ -167,9 +167,14 @@ def test_a_new_entry_gets_an_old_name_only_from_an_admin(node, ldap, name):
 
 def test_a_record_without_a_link_goes_to_the_entry_that_had_it(node, ldap, name):
     def entry(typed):
+        """Adds an entry without an id, and the user that an import would give it."""
         dn = ldap.person(typed, f"host: {typed}", below=BASE)
-        log_in(node, typed).write(typed, b"x")
-        assert "shows no id" in str(node.check(typed)["notes"])
+        ok(node.rest("POST", "users", node.record(username=typed, filters={"checked_by": "more"})))
+        assert attempt(node, typed) == UNAVAILABLE and "shows no id" in node.check(typed)["reason"]
+
+        home = Path(node.get(f"users/{typed}")["home_dir"])
+        home.mkdir(parents=True)
+        (home / typed).touch()
         return dn
 
     ldap.replace(entry(name), "l", "1")
@@ -191,13 +196,13 @@ def test_a_record_without_a_link_goes_to_the_entry_that_had_it(node, ldap, name)
 
 
 def test_a_group_that_may_restrict_is_never_dropped(node, ldap, name):
-    person = ldap.person(name, f"host: {name}", below=BASE)
+    person = ldap.person(name, f"host: {name}", f"l: {name}", below=BASE)
     ok(node.rest("POST", "groups", {"name": "remote", "user_settings": {"filters": {"denied_protocols": ["FTP"]}}}))
     assert attempt(node, name) == UNAVAILABLE and "shows no group CN=Staff" in node.check(name)["reason"]
     remote = ldap.group(r"Staff\2C remote", person)
-    assert attempt(node, name) == REFUSED and node.check(name)["groups"] == ["remote"]
+    assert attempt(node, name) == REFUSED and node.check(name)["groups"] == ["everybody", "remote"]
     ldap.replace(remote, "member", BASE)
-    assert attempt(node, name) == ACCEPTED and "no group matches" in str(node.check(name)["notes"])
+    assert attempt(node, name) == ACCEPTED
     ldap.group("hidden", person)
     ok(node.rest("POST", "groups", {"name": "hidden", "user_settings": {"max_sessions": 1}}))
     assert attempt(node, name) == UNAVAILABLE and "nor the members of cn=hidden" in node.check(name)["reason"]
@@ -222,7 +227,18 @@ def test_the_check_shows_an_answer_that_apply_would_refuse(node, ldap, name):
     log_in(node, name).open("ledger", "w").close()
     node.cli("role", "add", name)
     node.cli("user", "update", name, "--role", name)
-    assert "returns at its next login" in node.cli("user", "remove", name, "--dry-run")
-    assert "returns at its next login" in node.rest("DELETE", f"users/{name}").headers["Flotilla-Warning"]
+    node.cli("user", "remove", name, "--may-return")
     assert attempt(node, name) == UNAVAILABLE
     assert "former home" in node.get(f"directories/names/{name}")[0]["reason"]
+
+
+def test_a_user_who_would_return_without_its_codes_is_not_removed(node, ldap, name):
+    ldap.person(name)
+    assert attempt(node, name) == ACCEPTED
+    node.cli("user", "totp", name)
+
+    for words in [[], ["--dry-run"]]:
+        pytest.raises(CommandFailed, node.cli, "user", "remove", name, *words).match("--disable")
+    assert node.rest("DELETE", f"users/{name}").status_code == 409
+
+    assert attempt(node, name) == REFUSED

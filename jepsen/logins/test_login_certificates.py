@@ -58,12 +58,29 @@ def test_a_certificate_must_meet_all_its_terms(user_with, authority, tmp_path):
         (signed(authority, *own, "-t", "ssh-rsa"), "SHA-1"),
         (signed(authority, *own, "-O", "source-address=192.0.2.0/24"), "source-address"),
         (signed(authority, *own, "-O", "force-command=true"), "force-command"),
-        (signed(authority, *own, "-V", "-2d:-1d"), "expired or not yet valid"),
+        (signed(authority, *own, "-V", "-2d:-1d"), "the certificate is expired"),
         (signed(authority, *own, "-V", "+1d:+2d"), ""),
         (signed(authority, *own, "-h"), ""),
     ]:
         assert not openssh(user, KEYS_ONLY, key=key)
         assert reason in reasons(user)
+
+
+def test_an_offer_does_not_tell_who_allows_certificates(cluster, user_with, authority, tmp_path):
+    def is_invited(name, key):
+        """Offers a key or a certificate whose private half the client lacks."""
+        options = ["-v", "-F", "/dev/null", "-oIdentityAgent=none", "-oIdentitiesOnly=yes", "-oBatchMode=yes"]
+        options += ["-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-p", cluster.ports[0], "-i", key]
+        failure = pytest.raises(CommandFailed, run, "ssh", *options, f"{name}@127.0.0.1")
+        return "Server accepts key" in str(failure.value)
+
+    keys = [new_key(tmp_path), signed(new_key(tmp_path), "-n", "any"), signed(authority, "-n", "any")]
+    offers = [f"{keys[0]}.pub", f"{keys[1]}-cert.pub", f"{keys[2]}-cert.pub"]
+    for key in keys:
+        key.unlink()
+
+    for name in [user_with(filters=ALLOWED).name, user_with().name, "nobody"]:
+        assert [is_invited(name, offer) for offer in offers] == [False, False, True]
 
 
 def test_revocations_end_their_sessions_on_every_node_before_the_answer(cluster, user_with, authority):
@@ -96,10 +113,10 @@ def test_revoking_the_authoritys_own_key_revokes_all_its_certificates(cluster, u
     assert f"{fingerprint} is revoked" in reasons(user)
 
 
-def test_a_hook_that_checks_certificates_can_refuse_a_valid_one_and_admits_no_other(tmp_path):
+def test_a_hook_can_refuse_a_valid_certificate_and_admits_no_other(tmp_path):
     hooks, authority = Hooks(), new_key(tmp_path)
     section = f"[[directory]]\nname = 'auth'\nkind = 'external-auth'\nhook = '{hooks.url}/auth'\n"
-    section += f"home_below = '{tmp_path}/files'\nchecks_certificates = true\n"
+    section += f"home_below = '{tmp_path}/files'\n"
 
     for cluster in FtpCluster(tmp_path).serve(section, nodes=1):
         cluster.cli("authority", "add", "ours", "--key-file", f"{authority}.pub")

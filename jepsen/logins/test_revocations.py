@@ -4,6 +4,7 @@ Each case has an account of its own, because one way in could store the director
 """
 
 import contextlib
+import json
 import os
 import random
 import time
@@ -14,11 +15,12 @@ import bcrypt
 import pytest
 from revocation_sources import EXTERNAL_LOGIN_SECONDS, SOURCES, ByExternalAuth, ByPreLogin, InLdap, Node, modify
 from revocation_ways import LOGIN, WAYS, logged_in, with_token
-from support.directories import ACCEPTED, REFUSED, OpenLdap, reason
+from support.directories import ACCEPTED, REFUSED, UNAVAILABLE, OpenLdap, attempt, reason, whole
 from support.ftp_clients import PASSWORD
 from support.portal_cluster import Client
 from support.processes import soon
 from support.servers import ok
+from support.sign_on import Visitor, make_secret, new_name
 
 MANUAL = Path(__file__).parents[2] / "docs/revocation.md"
 ROWS = [line.strip("| ").split(" | ") for line in MANUAL.read_text().split("\n\n")[1].splitlines()[2:]]
@@ -48,6 +50,7 @@ def cases():
         # LDAP has no expiry, and gives mounts only through groups.
         if delay_of(source, kind, way) not in ["no links", "no sign-on"]
         and not (source == "ldap" and kind in ["expiry", "mount"])
+        and (source == "ldap" or kind not in ["lock", "leaving"])
     ]
     # An edit decides what is stored, so one way in is enough for each source and kind.
     ways = {(source, kind): way for source, kind, way, _ in seeded.sample(cross, len(cross)) if source != "admin"}
@@ -57,6 +60,12 @@ def cases():
         ("ldap", "group", "link", "unedited"),
         ("ldap", "removal", "browser", "unedited"),
         ("ldap", "group", "ftp", "edited"),
+        ("ldap", "lock", "sftp by key", "unedited"),
+        ("ldap", "lock", "link", "unedited"),
+        ("ldap", "leaving", "sftp by password", "unedited"),
+        ("ldap", "password", "browser", "unedited"),
+        ("ldap", "password", "session by password", "unedited"),
+        ("external-auth", "removal", "sftp by certificate", "unedited"),
         *(seeded.choice([case for case in cross if case[2] == way]) for way in WAYS),
     ]
     return [pytest.param(*case, marks=[] if case in gate else pytest.mark.long) for case in sorted({*cross, *gate})]
@@ -101,6 +110,51 @@ def test_a_revocation_arrives_when_the_manual_says(node, stack, source, kind, wa
     else:
         assert delay in ["at once", "next round"]
     assert is_open() == (delay == "never"), f"the manual says: {delay}"
+
+
+def test_a_silent_program_accepts_no_password(node):
+    name = new_name()
+    answer = node.folder / f"answer.{name}.right"
+    answer.write_text(json.dumps(whole(name)))
+    assert attempt(node, name, "right") == ACCEPTED
+
+    answer.unlink()
+
+    assert [attempt(node, name, password) for password in ["right", "any"]] == [UNAVAILABLE] * 2
+    soon(lambda: any("empty_answer_accepts" in line.get("error", "") for line in node.log()))
+
+
+@pytest.mark.parametrize("kind", ["token", "key"])
+@pytest.mark.parametrize("change", ["remove it", "update it --disable", "update it --permission view_status"])
+def test_a_persons_token_ends_within_a_day_and_with_its_admin(node, stack, kind, change):
+    for admin in ["it", "other"]:
+        node.cli("admin", "add", admin, "--no-password", "--permission", "*")
+        stack.callback(node.rest, "DELETE", f"admins/{admin}")
+    person = new_name()
+    browser = stack.enter_context(Visitor(node, "console")).enter(person, node=0, token={"groups": ["it"]})
+
+    key = make_secret(browser, "key", name=person, admin="other")
+    request = {"name": person, "permissions": ["*"]}
+    secret = key if kind == "key" else ok(node.rest("POST", "tokens", request, key)).json()["token"]
+    ok(node.rest("GET", "users?limit=1", token=secret))
+    ends = [token["expires_at"] / 1000 for token in json.loads(node.cli("sign-on", "tokens", person))]
+
+    node.cli("admin", *change.split())
+
+    assert node.rest("GET", "users?limit=1", token=secret).status_code == 401
+    assert all(0 < end <= time.time() + 86_400 for end in ends)
+
+
+def test_a_new_password_in_ldap_ends_only_the_logins_of_the_old_one(node, stack):
+    account = InLdap(node)
+    has_old_token, has_key_session = (WAYS[way].prepare(account, stack) for way in ["token", "session by key"])
+    assert has_old_token()
+
+    modify(node.ldap, account.dn, "replace", "userPassword", PASSWORD)
+    has_new_token = WAYS["token"].prepare(account, stack)
+
+    soon(lambda: not has_old_token(), RECHECK_WAIT)
+    assert has_new_token() and has_key_session()
 
 
 def test_an_outage_pauses_logins_and_links_and_ends_nothing(node, ldap, stack):

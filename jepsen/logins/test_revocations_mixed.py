@@ -319,7 +319,7 @@ def test_a_directory_removes_its_groups_from_a_loaded_user(story, is_removed):
     site.ldap.set_member(name, "share", False)
     assert site.log_in(name) == {"common-group"}
     if is_removed:
-        site.cli("user", "remove", name)
+        site.cli("user", "remove", name, "--may-return")
     ok(site.rest("POST", "loaddata", dump))
 
     assert site.log_in(name) == {"common-group"}

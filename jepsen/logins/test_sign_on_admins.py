@@ -8,9 +8,9 @@ import pytest
 import requests
 from support.cluster import PROGRAM
 from support.logins import Console, new_admin
-from support.processes import CommandFailed, free_port, soon
+from support.processes import CommandFailed, free_port, run, soon
 from support.servers import ok
-from support.sign_on import CONSOLE_URL, SHORT, START, cluster, new_name, text_of, visitor  # noqa: F401
+from support.sign_on import CONSOLE_URL, SHORT, START, cluster, make_secret, new_name, text_of, visitor  # noqa: F401
 
 # ruff: noqa: F811
 IT = {"groups": ["staff", "it"]}
@@ -27,11 +27,6 @@ def changing(cluster):
 
 def actors(cluster, kind, name):
     return [event["actor"] for event in cluster.get(f"events?kind={kind}&limit=1000")["events"] if name in str(event)]
-
-
-def make_secret(browser, kind, **fields):
-    page = ok(browser.submit(f"/web/admin/admins/{kind}/new", **fields))
-    return re.search(r'id="secret"[^>]*>(.*?)<', page.text)[1]
 
 
 @pytest.mark.parametrize(
@@ -179,3 +174,45 @@ def test_a_password_login_names_no_person(cluster):
     name = new_admin(cluster)
     ok(Console(cluster, name).log_in())
     assert actors(cluster, "admin_logged_in", name) == [f"admin {name}"]
+
+
+def test_a_person_is_told_when_a_token_ends_and_only_an_operator_keeps_it(cluster, visitor, changing):
+    name = new_name()
+    browser = visitor("console").enter(name, token=CHANGING)
+    assert "within 24 hours" in browser.get("/web/admin/admins/token/new").text
+    assert "flotilla token keep key:" in browser.submit("/web/admin/admins/key/new", name=name, admin="root").text
+
+    key = make_secret(browser, "key", name=name, admin="root")
+    made = ok(cluster.rest("POST", "tokens", {"name": name, "permissions": ["*"]}, key))
+    assert f"flotilla token keep {name}" in made.headers["Flotilla-Warning"]
+    token = made.json()["token"]
+
+    (cluster.folder / name).touch(0o600)
+    (cluster.folder / name).write_text(token)
+    own = ["--endpoint", cluster.admins[0], "--token-file", cluster.folder / name]
+    pytest.raises(CommandFailed, run, PROGRAM, "token", "keep", name, *own).match("a sign-on cannot keep")
+
+    cluster.cli("token", "keep", name)
+    cluster.cli("admin", "remove", changing)
+
+    assert [cluster.rest("GET", "users", token=secret).status_code for secret in [key, token]] == [401, 200]
+    assert [one["expires_at"] for one in cluster.get("tokens") if one["name"] == name] == [0]
+
+
+def test_the_consoles_history_names_the_person_of_a_sign_on(visitor):
+    name = new_name()
+    browser = visitor("console").enter(name, token=IT)
+
+    soon(lambda: re.search(rf"\({name}\)(<[^>]*>)* logged in", browser.get("/web/admin/history").text), 10)
+
+
+def test_user_info_is_asked_only_if_it_can_change_the_admin(cluster, visitor):
+    """AD FS refuses every call of UserInfo."""
+    cluster.provider.refuses_user_info = True
+    try:
+        visitor("console").enter("ann", token=IT)
+        response = visitor("console").sign_on("bob", token={"email": "boss@example.com", "email_verified": True})
+    finally:
+        cluster.provider.refuses_user_info = False
+
+    assert response.status_code == 403 and "for the sub id-bob, the claim groups is missing" in text_of(response)

@@ -33,7 +33,7 @@ def assert_refused(browser, response, status, reason):
     soon(lambda: reason in browser.cluster.refusal()["reason"], 10)
 
 
-@pytest.mark.parametrize("alg", ["RS256", "PS256", "ES256"])
+@pytest.mark.parametrize("alg", ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"])
 def test_a_login_begins_on_one_node_ends_on_another_and_counts_on_all(browser, alg):
     assert browser.attempt(alg=alg).status_code == 303
 
@@ -47,7 +47,7 @@ def test_a_login_begins_on_one_node_ends_on_another_and_counts_on_all(browser, a
         ({"token": {"iss": "http://127.0.0.1:1"}}, "issuer"),
         ({"token": {"aud": "another"}}, "audience"),
         ({"token": {"aud": [CLIENT_ID, "another"]}}, "audience"),
-        ({"token": {"aud": None}}, "audience"),
+        ({"token": {"aud": None}}, "aud"),
         ({"token": {"azp": "another"}}, "azp"),
         ({"token": {"exp": int(time.time()) - 1}}, "expired"),
         ({"token": {"nonce": "of another login"}}, "nonce"),
@@ -55,11 +55,11 @@ def test_a_login_begins_on_one_node_ends_on_another_and_counts_on_all(browser, a
         ({"token": {"sub": None}}, "sub"),
         ({"token": {"sub": ""}}, "sub"),
         ({"token": {"sub": "s" * 256}}, "sub"),
-        ({"key": new_rsa_key()}, "Signature"),
-        ({"alg": "none"}, "Signature"),
-        ({"alg": "HS256"}, "Disallowed"),
+        ({"key": new_rsa_key()}, "signature"),
+        ({"alg": "none"}, "not allowed"),
+        ({"alg": "HS256"}, "not allowed"),
         ({"query": {"iss": "http://127.0.0.1:1"}}, "another issuer"),
-        ({"token": {"tenant": None}, "info": STAFF | {"sub": "another"}}, "UserInfo"),
+        ({"token": {"exp": "never"}}, "invalid type"),
     ],
 )
 def test_an_answer_that_fails_a_check_logs_nobody_in(browser, how, reason):
@@ -91,6 +91,37 @@ def test_a_second_audience_is_accepted_if_the_token_was_issued_to_this_client(br
     assert browser.attempt(token={"aud": [CLIENT_ID, "project"], "azp": CLIENT_ID}).status_code == 303
 
 
+def test_the_fields_that_decide_nothing_may_have_any_type(cluster, browser):
+    odd = {"amr": "pwd", "address": "Main Street", "email": ["ann@example.com"], "phone_number": 5, "iat": "now"}
+    cluster.provider.more_token_fields = {"expires_in": "3599", "scope": ["openid"], "token_type": 1}
+    try:
+        assert browser.attempt(odd | {"tenant": None}, info=odd | STAFF).status_code == 303
+    finally:
+        cluster.provider.more_token_fields = {}
+
+
+def test_an_applications_own_key_at_entra_counts(cluster, browser):
+    assert browser.attempt(key=cluster.provider.own_key).status_code == 303
+
+
+def test_user_info_about_another_person_logs_nobody_in(browser):
+    response = browser.attempt({"tenant": None}, info=STAFF | {"sub": "another"})
+    assert_refused(browser, response, 403, "the claim tenant is missing, and UserInfo has failed")
+
+
+def test_after_a_logout_the_provider_must_ask_until_somebody_has_signed_on(browser):
+    browser.attempt()
+    assert "prompt=" not in browser.begin()
+    browser.attempt()
+
+    root = "/web/admin" if browser.site == "console" else ""
+    browser.submit(f"{root}/account", f"{root}/logout")
+    assert ["prompt=login" in browser.begin() for _ in range(2)] == [True, True]
+
+    browser.attempt()
+    assert "prompt=" not in browser.begin()
+
+
 def test_missing_claims_come_from_user_info(browser):
     claims = DESK | STAFF | {"preferred_username": browser.person}
     assert browser.attempt(dict.fromkeys(claims), info=claims).status_code == 303
@@ -110,7 +141,7 @@ def test_the_answer_to_another_browsers_login_logs_nobody_in(cluster, browser, v
 
 def test_a_stolen_code_is_useless_without_its_verifier(cluster, browser, visitor):
     stolen = cluster.provider.authorize(visitor(browser.site).begin(), browser.person, token=DESK | STAFF)
-    assert_refused(browser, browser.attempt(query={"code": stolen["code"]}), 400, "invalid_grant")
+    assert_refused(browser, browser.attempt(query={"code": stolen["code"]}), 400, "refuses the code")
 
 
 def test_a_providers_error_stays_text(browser):
@@ -127,7 +158,7 @@ def test_a_providers_error_stays_text(browser):
         (reset, "no whole answer"),
         (answer(500), "request for a token"),
         (lambda _: (307, {"location": "/token"}, b""), "request for a token"),
-        (lambda _: reply(200, {"access_token": "a", "token_type": "Bearer"}), "no ID token"),
+        (lambda _: reply(200, {"access_token": "a", "token_type": "Bearer"}), "id_token"),
         (lambda _: reply(200, {"access_token": "a" * (2 << 20)}), "too long"),
         (lambda _: reply(401, {"error": "invalid_client"}), "check client_id and its secret"),
     ],

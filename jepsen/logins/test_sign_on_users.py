@@ -84,6 +84,10 @@ def test_the_first_login_pins_the_person_until_the_user_is_bound_again(cluster, 
     assert_refused(visitor("portal"), user.person, "has used it first")
 
     cluster.cli("sign-on", "bind", user.name, user.person)
+    assert first.is_in()
+    assert_refused(visitor("portal"), user.person, "has used it first")
+
+    cluster.cli("sign-on", "bind", user.name, user.person, "--again")
     assert not first.is_in()
     visitor("portal").enter(user.person)
     assert_refused(first, user.person, "has used it first", token={"sub": "first" + user.name})
@@ -112,7 +116,8 @@ def test_a_repeated_binding_keeps_the_links(cluster, visitor, bound):
     user = bound()
     link = make_link(visitor("portal").enter(user.person))
 
-    answer = ok(cluster.rest("PUT", f"users/{user.name}/binding", {"name": user.person.upper()})).json()
+    request = {"name": user.person.upper(), "again": True}
+    answer = ok(cluster.rest("PUT", f"users/{user.name}/binding", request)).json()
 
     assert visitor("portal").get(link).ok and "stay open (1)" in answer["warnings"][0]
 
@@ -254,17 +259,59 @@ def test_a_user_that_an_import_owns_is_bound_and_stays_so(cluster, visitor, tmp_
     assert_refused(browser, name, "disabled")
 
 
-def test_a_tenant_neither_sees_nor_changes_bindings(cluster, bound, create):
+def test_a_tenant_sees_and_removes_only_its_own_bindings_and_makes_none(cluster, visitor, bound, create):
     role = create("roles")
-    user = bound(role=role)
+    user, other = bound(role=role), bound()
+    browser = visitor("portal").enter(user.person)
     admin = new_admin(cluster, role=role, permissions=["view_users", "edit_users"])
     token = get_token(cluster.admins[0], admin).json()["access_token"]
     console = Console(cluster, admin)
     console.log_in()
 
-    calls = [("GET", "bindings"), ("PUT", f"users/{user.name}/binding"), ("DELETE", f"users/{user.name}/binding")]
-    assert [cluster.rest(*call, {"name": "mine"}, token).status_code for call in calls] == [403] * 3
-    assert user.person not in console.page(f"user?name={user.name}")
+    def call(method, path, body=None):
+        return cluster.rest(method, path, body, token)
+
+    assert [one["name"] for one in call("GET", "bindings").json()] == [user.person]
+    assert call("GET", f"users/{user.name}").json()["sign_on"] == user.person
+    assert user.person in console.page(f"user?name={user.name}")
+    assert "can still sign on" in call("PUT", f"users/{user.name}/password", {"password": new_name()}).text
+
+    assert [call("PUT", f"users/{user.name}/binding", {"name": name}).status_code for name in ["a", user.person]] == [403] * 2
+    assert call("DELETE", f"users/{other.name}/binding").status_code == 404
+    ok(call("DELETE", f"users/{user.name}/binding"))
+    assert not browser.is_in() and other.name in bindings(cluster)
+
+
+def test_a_person_who_moves_to_another_user_does_not_land_in_the_former(cluster, visitor, bound):
+    former, later = bound(), bound()
+    same_person = {"sub": f"id-{former.person}"}
+    visitor("portal").enter(former.person)
+
+    assert_refused(visitor("portal"), later.person, "one must be unbound", token=same_person)
+
+    cluster.cli("sign-on", "unbind", former.name)
+    assert upload(visitor("portal").enter(later.person, token=same_person), "order", b"x").ok
+    assert later.stored() == {"order": b"x"}
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "USER,#N/A",
+        "USER,Ann <ann@acme.example>",
+        "USER,mailto:ann@acme.example",
+        'USER,"ann@acme.example, bob@acme.example"',
+        "nobody,ann@acme.example",
+    ],
+)
+def test_one_bad_line_keeps_a_whole_file_from_binding(cluster, tmp_path, line):
+    first, second = PortalUser(cluster), PortalUser(cluster)
+    file = tmp_path / "names.csv"
+    file.write_text(f"user,name\n{first.name},{new_name()}\n{line.replace('USER', second.name)}\n")
+
+    pytest.raises(CommandFailed, cluster.cli, "sign-on", "bind", "--file", file).match("line 3")
+
+    assert not {first.name, second.name} & bindings(cluster).keys()
 
 
 def test_the_console_shows_and_changes_a_binding(cluster, bound):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import paramiko
 import pytest
-from ldap_recipes import OPENLDAP, PPOLICY, ExampleLdap, RecipeNode
+from ldap_recipes import OPENLDAP, ExampleLdap, RecipeNode
 from support.ftp_clients import PASSWORD
 from support.ftp_cluster import FtpCluster, FtpUser
 from support.logins import ftp, openssh, reasons
@@ -88,7 +88,7 @@ def test_a_tenant_gets_no_system_users_files_by_taking_its_name(cluster, etc, cr
 def test_a_system_user_without_a_record_gets_what_its_directory_says(tmp_path_factory, etc):
     (own := etc / "ldap").mkdir()
     (own / "flotilla.toml").write_text(section := f"[subsystem]\nsocket = '{own}/socket'\nmin_uid = 2\n")
-    recipe = re.sub("filter = .*\n", PPOLICY, OPENLDAP) + section
+    recipe = OPENLDAP + section
     with (
         serving(ExampleLdap(tmp_path_factory.mktemp("ppolicy")), True) as ldap,
         serving(RecipeNode(tmp_path_factory.mktemp("node")), recipe, ldap) as node,
@@ -96,6 +96,6 @@ def test_a_system_user_without_a_record_gets_what_its_directory_says(tmp_path_fa
         ldap.group("audit", ldap.person("sys"))
         ldap.replace(ldap.person("games"), "pwdAccountLockedTime", "000001010000Z")
         assert "books" in sftp("sys", own, "ls\n").stdout
-        assert "the filter leaves it out" in sftp("games", own, "ls\n").stderr
+        assert "its entry is locked" in sftp("games", own, "ls\n").stderr
         assert not node.rest("GET", "users/games").ok
         assert "is in no [[storage]]" in sftp("bin", own, "ls\n").stderr, "a local account goes on as before"

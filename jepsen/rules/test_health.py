@@ -258,7 +258,7 @@ def test_a_broken_link_between_two_followers_shows_on_every_node(tmp_path):
 
         # Only node 1 gets the reports of both ends.
         soon(lambda: [len(notes(cluster, "it cannot reach node", node)) for node in range(3)] == [2, 1, 1], 40)
-        assert "\nflotilla_peers_unreachable 1\n" in requests.get(cluster.admins[1] + "/metrics").text
+        assert cluster.metric("flotilla_peers_unreachable", node=1) == 1
         assert cluster.metric("flotilla_peers_unreachable") == 0
         overview = console_of(cluster).page("")
         assert "Serving with a network fault" in overview and "cannot reach" in overview

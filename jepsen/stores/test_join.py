@@ -153,10 +153,28 @@ def test_a_members_name_is_free_only_after_its_removal(founded):
     assert len(founded.status()["nodes"]) == 2
 
     endpoints = f"http://{founded.admins['two']},http://{founded.admins['one']}"
-    remove = [PROGRAM, "cluster", "remove", "2", "--endpoint", endpoints, "--token-file", "one/admin.token"]
-    said = subprocess.run(remove, cwd=founded.folder, capture_output=True, text=True, check=True)
-    assert "still knows the join secret" in said.stdout + said.stderr
+    token = founded.folder / "one/admin.token"
+    run(PROGRAM, "cluster", "remove", 2, "--keep-join-secret", "--endpoint", endpoints, "--token-file", token)
     assert "as node 3" in founded.join("two")[1]
+
+
+def test_the_secret_of_a_removed_node_admits_nobody_until_it_is_changed(founded):
+    assert founded.join("two")[0]
+    founded.lose("two")
+    founded.cli("one", "cluster", "remove", 2)
+
+    for name in ["two", "three"]:
+        assert "a removed node knows this join secret" in founded.refusal(name)
+    assert "the join secret admits no node" in str(founded.status()["notes"])
+
+    # A repeated removal spares the next secret, and a new cluster key does not lose the list.
+    founded.write_private("join.secret", secrets.token_hex(32))
+    founded.cli("one", "cluster", "remove", 2)
+    assert "as node 3" in founded.join("two")[1]
+    assert "join secret" not in str(founded.status()["notes"])
+
+    founded.write_private("join.secret", founded.secret)
+    assert "a removed node knows this join secret" in founded.refusal("three")
 
 
 def test_the_status_and_the_console_name_an_unlisted_member(founded):

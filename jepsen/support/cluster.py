@@ -128,12 +128,12 @@ class Cluster(Processes):
     def cli(self, *words):
         return run(PROGRAM, *words, "-o", "json", "--endpoint", self.admins[0], "--token-file", self.folder / "admin.token")
 
-    def metric(self, name):
-        text = requests.get(self.admins[0] + "/metrics", headers={"authorization": f"Bearer {self.token}"}).text
+    def metric(self, name, node=0):
+        text = requests.get(self.admins[node] + "/metrics", headers={"authorization": f"Bearer {self.token}"}).text
         return float(re.search(rf"^{name} (.*)", text, re.M)[1])
 
     def record(self, **fields):
-        return {"username": "u" + uuid.uuid4().hex[:12], "public_keys": [self.public_key], "permissions": {"/": ["*"]}} | fields
+        return {"username": "u" + uuid.uuid4().hex[:12], "public_keys": [self.public_key], "permissions": {"/": ["*"]}, "status": 1} | fields
 
     def client(self, name, node=0, banner=PLAIN_BANNER):
         return Client.log_in(self.ports[node], name, banner, pkey=paramiko.PKey.from_path(self.key))

@@ -19,6 +19,7 @@ include /etc/ldap/schema/cosine.schema
 modulepath /usr/lib/ldap
 moduleload back_mdb
 moduleload memberof
+moduleload ppolicy
 TLSCertificateFile {folder}/ldap.pem
 TLSCertificateKeyFile {folder}/ldap.key
 security tls=1
@@ -31,6 +32,7 @@ rootpw secret
 directory {folder}
 access to * by users read by anonymous auth
 overlay memberof
+overlay ppolicy
 """
 # It saves its environment, and runs the script that a test has left for the user.
 PROGRAM = r"""#!/bin/sh

@@ -8,13 +8,14 @@ import time
 import uuid
 from urllib.parse import parse_qsl, unquote_plus, urlsplit
 
-from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa, utils
-from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa, utils
+from cryptography.hazmat.primitives.hashes import SHA256, SHA384, SHA512
 
 from support.proxy import Proxy
 
 CLIENT_ID = "flotilla"
 SECRET = "a secret: with+signs%"
+KEYS = "/discovery/v2.0/keys"
 
 
 def b64(data):
@@ -27,6 +28,11 @@ def number(value, length=None):
 
 def new_rsa_key():
     return rsa.generate_private_key(65537, 2048)
+
+
+def public_rsa_key(key):
+    numbers = key.public_key().public_numbers()
+    return {"kty": "RSA", "n": number(numbers.n), "e": number(numbers.e)}
 
 
 def reply(status, value):
@@ -43,7 +49,12 @@ class Provider:
         self.server.usual = self.answer
         self.issuer = self.server.url
         self.rsa_key = new_rsa_key()
-        self.ec_key = ec.generate_private_key(ec.SECP256R1())
+        self.ec_keys = {curve.key_size: ec.generate_private_key(curve) for curve in [ec.SECP256R1(), ec.SECP384R1()]}
+        self.ed_key = ed25519.Ed25519PrivateKey.generate()
+        # Entra lists an application's own key only under that application's id.
+        self.own_key = new_rsa_key()
+        self.more_token_fields = {}
+        self.refuses_user_info = False
         self.metadata = {}
         self.grants = {}
         self.tokens = {}
@@ -75,32 +86,41 @@ class Provider:
 
     def signed(self, claims, alg="RS256", key=None):
         text = ".".join(b64(json.dumps(part).encode()) for part in [{"alg": alg, "typ": "JWT"}, claims]).encode()
-        if alg == "ES256":
-            pair = utils.decode_dss_signature(self.ec_key.sign(text, ec.ECDSA(SHA256())))
-            signature = b"".join(half.to_bytes(32, "big") for half in pair)
-        elif alg in ["RS256", "PS256"]:
-            scheme = padding.PKCS1v15() if alg == "RS256" else padding.PSS(padding.MGF1(SHA256()), 32)
-            signature = (key or self.rsa_key).sign(text, scheme, SHA256())
+        digest = {"384": SHA384, "512": SHA512}.get(alg[2:], SHA256)()
+        if alg.startswith("ES"):
+            pair = utils.decode_dss_signature(self.ec_keys[int(alg[2:])].sign(text, ec.ECDSA(digest)))
+            signature = b"".join(half.to_bytes(digest.digest_size, "big") for half in pair)
+        elif alg == "EdDSA":
+            signature = self.ed_key.sign(text)
+        elif alg.startswith(("RS", "PS")):
+            pss = padding.PSS(padding.MGF1(digest), digest.digest_size)
+            signature = (key or self.rsa_key).sign(text, padding.PKCS1v15() if alg[0] == "R" else pss, digest)
         else:
             signature = hmac.digest(SECRET.encode(), text, "sha256") if alg == "HS256" else b""
         return f"{text.decode()}.{b64(signature)}"
 
     def answer(self, request):
+        # So do AWS's common firewall rules.
+        if not request.headers["user-agent"]:
+            return reply(403, {})
+
         if request.path == "/.well-known/openid-configuration":
             return reply(200, self.document())
-        if request.path == "/keys":
+        if request.path == KEYS:
             return reply(200, {"keys": self.public_keys()})
+        if request.path == f"{KEYS}?appid={CLIENT_ID}":
+            return reply(200, {"keys": [public_rsa_key(self.own_key)]})
         if request.path == "/token":
             return self.redeem(request)
 
         info = self.tokens.get(request.headers["authorization"].removeprefix("Bearer "))
-        return reply(200, info) if info else reply(401, {})
+        return reply(200, info) if info and not self.refuses_user_info else reply(401, {})
 
     def document(self):
         places = {"authorization_endpoint": "authorize", "token_endpoint": "token", "userinfo_endpoint": "info"}
         return {
             "issuer": self.issuer,
-            "jwks_uri": f"{self.issuer}/keys",
+            "jwks_uri": self.issuer + KEYS,
             **{name: f"{self.issuer}/{path}" for name, path in places.items()},
             "response_types_supported": ["code"],
             "subject_types_supported": ["public"],
@@ -108,11 +128,12 @@ class Provider:
         } | self.metadata
 
     def public_keys(self):
-        of_rsa, of_ec = (key.public_key().public_numbers() for key in [self.rsa_key, self.ec_key])
-        return [
-            {"kty": "RSA", "n": number(of_rsa.n), "e": number(of_rsa.e)},
-            {"kty": "EC", "crv": "P-256", "x": number(of_ec.x, 32), "y": number(of_ec.y, 32)},
-        ]
+        keys = [public_rsa_key(self.rsa_key)]
+        for bits, key in self.ec_keys.items():
+            point = key.public_key().public_numbers()
+            halves = {"x": number(point.x, bits // 8), "y": number(point.y, bits // 8)}
+            keys.append({"kty": "EC", "crv": f"P-{bits}"} | halves)
+        return [*keys, {"kty": "OKP", "crv": "Ed25519", "x": b64(self.ed_key.public_key().public_bytes_raw())}]
 
     def redeem(self, request):
         sent = dict(parse_qsl(request.body.decode()))
@@ -130,4 +151,5 @@ class Provider:
 
         access_token = uuid.uuid4().hex
         self.tokens[access_token] = info
-        return reply(200, {"access_token": access_token, "token_type": "Bearer", "id_token": id_token})
+        tokens = {"access_token": access_token, "token_type": "Bearer", "id_token": id_token}
+        return reply(200, tokens | self.more_token_fields)

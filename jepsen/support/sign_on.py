@@ -1,6 +1,7 @@
 """A cluster whose console and portal have sign-on, and a browser for each. The last node gives short logins."""
 
 import html
+import re
 import uuid
 
 import pytest
@@ -108,6 +109,12 @@ class Visitor(requests.Session):
 
     def leave(self):
         self.close()
+
+
+def make_secret(browser, kind, **fields):
+    """Makes a token or an API key in the console, and returns its secret."""
+    page = ok(browser.submit(f"/web/admin/admins/{kind}/new", **fields))
+    return re.search(r'id="secret"[^>]*>(.*?)<', page.text)[1]
 
 
 def come_from(browser, address):

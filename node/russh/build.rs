@@ -11,6 +11,7 @@ mod changes {
     pub mod declined_keys;
     pub mod global_requests;
     pub mod negotiated_names;
+    pub mod offered_certificates;
     pub mod repeated_service_request;
     pub mod short_rsa_signature;
     pub mod text_encodings;
@@ -24,11 +25,12 @@ use std::{env, fs};
 
 use serde_json::Value;
 
-const CHANGES: [&[Edit]; 8] = [
+const CHANGES: [&[Edit]; 9] = [
     changes::compression::EDITS,
     changes::declined_keys::EDITS,
     changes::global_requests::EDITS,
     changes::negotiated_names::EDITS,
+    changes::offered_certificates::EDITS,
     changes::repeated_service_request::EDITS,
     changes::short_rsa_signature::EDITS,
     changes::text_encodings::EDITS,

@@ -2,6 +2,7 @@
 //! secrets in the Raft log.
 
 mod join_policy;
+mod retired_secrets;
 #[cfg(test)]
 mod tests;
 
@@ -166,6 +167,12 @@ impl ClusterAuthority {
         let policy = self.join_policy.as_ref().ok_or_else(|| later("that node has no join secret".to_owned()))?;
         let node = new_node(request);
         policy.check_name(&node, &self.handle.state()).await.map_err(later)?;
+
+        // A member that lags would not know of the removal yet.
+        self.handle.barrier(ADMIT_TIMEOUT).await.map_err(|error| later(error.to_string()))?;
+        if self.is_secret_retired().await.map_err(|error| later(format!("{error:#}")))? {
+            return Err(later("a removed node knows this join secret: give every node a new one".to_owned()));
+        }
 
         let actor = format!("{} with the secret from {}", actor(request), from.ip().to_canonical());
         self.admit(request, Command::AdmitWithSecret(node), &actor).await
@@ -368,6 +375,14 @@ impl Vault for ClusterAuthority {
 
     async fn rotate_cluster_key(&self) -> Result<Command, VaultError> {
         self.distribute_new_key().await.map_err(internal)
+    }
+
+    async fn retire_join_secret(&self) -> Result<Option<Command>, VaultError> {
+        self.secret_retirement().await.map_err(internal)
+    }
+
+    async fn has_retired_join_secret(&self) -> bool {
+        self.is_secret_retired().await.unwrap_or(false)
     }
 }
 

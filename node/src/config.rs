@@ -19,6 +19,7 @@ mod portal;
 pub mod preflight;
 mod problem;
 mod quota;
+mod refusals;
 mod rules;
 pub mod service_user;
 mod sftp;
@@ -194,9 +195,8 @@ pub struct AdminSection {
     pub listen: SocketAddr,
     /// The minimum number of characters in a new user or admin password. Hashes and imports are not checked.
     pub min_password_length: usize,
-    /// Ends the credentials that the same requests end in SFTPGo. An empty password in a PUT removes the password, and
-    /// so does a dump's user without one. An admin's own API keys need `allow_api_key_auth`.
-    pub revoke_as_sftpgo: bool,
+    /// Takes only `true`. An admin's own API keys then work only while it has `allow_api_key_auth`, as in SFTPGo.
+    pub revoke_as_sftpgo: Option<bool>,
     /// Serves the web console at `/web/admin`.
     pub console: bool,
     /// How long a login to the console lasts, from 1 to 720 hours.
@@ -303,7 +303,7 @@ impl Default for AdminSection {
         AdminSection {
             listen: SocketAddr::from(([127, 0, 0, 1], 8080)),
             min_password_length: 0,
-            revoke_as_sftpgo: false,
+            revoke_as_sftpgo: None,
             console: true,
             console_hours: 12,
             public_url: String::new(),

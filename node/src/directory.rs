@@ -90,8 +90,8 @@ pub fn preflight(section: &DirectorySection) -> Result<()> {
 fn source(section: &DirectorySection, service: Weak<Service>) -> Result<Box<dyn Source>> {
     Ok(match section.kind {
         DirectoryKind::ExternalAuth => {
-            let DirectorySection { scope, checks_certificates, .. } = *section;
-            Box::new(external_auth::ExternalAuth { hook: Hook::new(section)?, scope, checks_certificates })
+            let DirectorySection { scope, empty_answer_accepts, .. } = *section;
+            Box::new(external_auth::ExternalAuth { hook: Hook::new(section)?, scope, empty_answer_accepts })
         }
         DirectoryKind::PreLogin => {
             Box::new(pre_login::PreLogin { hook: Hook::new(section)?, name: section.name.clone(), service })

@@ -1,5 +1,6 @@
 //! Gauges that are updated by polling. `docs/metrics.md` describes them.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use flotilla_model::ActionSet;
 use flotilla_model::{Account, Automation, JobState};
 use flotilla_vfs::local::missing_mount_options;
 use metrics::gauge;
+use parking_lot::Mutex;
 
 use crate::config::Config;
 use crate::health::Polled;
@@ -20,6 +22,8 @@ use crate::readiness::NodeReadiness;
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The polling interval for expensive gauges, such as those that visit all accounts.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// Each name is a series of its own.
+const MAX_NAMED_TOKENS: usize = 100;
 
 /// Starts the tasks that periodically update the gauges. They run until the Tokio runtime shuts down.
 pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeReadiness>) -> Arc<Polled> {
@@ -28,6 +32,9 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
     every(POLL_INTERVAL, move || node(&*poll, &readiness));
     let poll = Arc::clone(&cluster);
     every(SLOW_POLL_INTERVAL, move || accounts(&*poll));
+    let poll = Arc::clone(&cluster);
+    let reported = Mutex::default();
+    every(POLL_INTERVAL, move || ending_tokens(&*poll, &mut reported.lock()));
     let mut folders = vec![("data".to_owned(), config.node.data.clone())];
     folders.extend(
         config
@@ -132,6 +139,20 @@ fn links(cluster: &dyn Cluster, polled: &Polled) {
     results.unreachable_peers = lasting;
     results.silent_peers = silent;
     gauge!("flotilla_peers_unreachable").set(results.unreachable_peers.len() as f64);
+}
+
+/// Sets the end of each token that people made before those had a bound. `reported` has the names of earlier polls,
+/// because a gauge cannot be withdrawn, and would else go on alerting after its token is kept or removed.
+fn ending_tokens(cluster: &dyn Cluster, reported: &mut BTreeMap<String, u64>) {
+    reported.values_mut().for_each(|end| *end = 0);
+
+    let state = cluster.state();
+    let ending = state.ending_tokens(flotilla_model::WallTime(flotilla_api::clock::wall_ms()));
+    reported.extend(ending.take(MAX_NAMED_TOKENS).map(|token| (token.name.clone(), token.expires_at / 1_000)));
+
+    for (name, end) in reported {
+        gauge!("flotilla_token_ends_seconds", "token" => name.clone()).set(*end as f64);
+    }
 }
 
 fn accounts(cluster: &dyn Cluster) {

@@ -1,6 +1,6 @@
 //! The sources from which users are read. Each kind has a submodule that presents it as a table.
 
-mod csv;
+pub mod csv;
 mod dump;
 mod file;
 mod key_folder;

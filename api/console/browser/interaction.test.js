@@ -30,7 +30,8 @@ async function open(t, address, options = {}) {
 async function reportRequests() {
   let sum = 0;
   for (const { origin } of cluster.nodes) {
-    const metrics = await (await fetch(`${origin}/metrics`)).text();
+    const headers = { authorization: `Bearer ${cluster.token}` };
+    const metrics = await (await fetch(`${origin}/metrics`, { headers })).text();
     sum += Number(/^flotilla_report_requests_total (\d+)/m.exec(metrics)?.[1] ?? 0);
   }
   return sum;

@@ -126,7 +126,8 @@ async fn log_out(State(console): State<Console>, visit: Visit, body: Body) -> Re
             failure::without_login(&visit, &ApiError::new(Code::Unavailable, text))
         }
     };
-    (visit.cookies.set_token("", 0), visit.cookies.forget_sign_on(), response).into_response()
+    let mark = console.config.sign_on.as_ref().map(|_| visit.cookies.mark_logout());
+    (visit.cookies.set_token("", 0), mark, response).into_response()
 }
 
 async fn set_theme(visit: Visit, body: Body) -> Response {

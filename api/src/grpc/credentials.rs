@@ -8,6 +8,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
+use crate::service::records::bindings::BindingChange;
 use crate::service::records::setups::SetupDemand;
 use crate::service::request::rows::PageRequest;
 
@@ -66,13 +67,18 @@ impl Credentials for GrpcAdapter {
         request: Request<v1::SetBindingRequest>,
     ) -> Result<Response<v1::SetBindingResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::SetBindingRequest { username, name, remove, request_id: id } = request.into_inner();
+        let v1::SetBindingRequest { username, name, remove, request_id: id, again, dry_run } = request.into_inner();
         if remove && !name.is_empty() {
             return Err(ApiError::field("name", "it must be empty with remove").into());
         }
 
-        let name = (!remove).then_some(name.as_str());
-        let changed = self.service.set_binding(&caller, request_id(&id)?, &username, name).await?;
+        let change = if remove { BindingChange::Remove } else { BindingChange::Bind { name: &name, again } };
+        if dry_run {
+            self.service.check_binding(&caller, &username, change).await?;
+            return Ok(answer(self.service.applied_index(), v1::SetBindingResponse::default()));
+        }
+
+        let changed = self.service.set_binding(&caller, request_id(&id)?, &username, change).await?;
         Ok(answer(changed.index, v1::SetBindingResponse { result: Some(result(&changed)) }))
     }
 

@@ -123,7 +123,7 @@ mod tests {
     fn the_name_of_what_is_deleted_is_asked_for_whatever_it_looks_like() {
         let rest = |username: &str| {
             let request_id = "0190a1b2-0000-7000-8000-000000000000".into();
-            let message = v1::DeleteUserRequest { username: username.into(), expected_revision: None, request_id };
+            let message = v1::DeleteUserRequest { username: username.into(), request_id, ..Default::default() };
             DigestFilter::of("/flotilla.admin.v1.Users/DeleteUser").digest_input(&message.encode_to_vec())
         };
         assert_ne!(rest("0190a1b2-0000-7000-8000-000000000000"), rest("ann"));

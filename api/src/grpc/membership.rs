@@ -52,8 +52,8 @@ impl Membership for GrpcAdapter {
         request: Request<v1::RemoveNodeRequest>,
     ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::RemoveNodeRequest { node, request_id: id } = request.into_inner();
-        let removed = self.service.remove_node(&caller, request_id(&id)?, NodeId(node)).await?;
+        let v1::RemoveNodeRequest { node, request_id: id, keep_join_secret } = request.into_inner();
+        let removed = self.service.remove_node(&caller, request_id(&id)?, NodeId(node), keep_join_secret).await?;
         let message =
             v1::RemoveNodeResponse { result: Some(result(&removed.changed)), gone: removed.gone, notes: removed.notes };
         Ok(answer(removed.changed.index, message))

@@ -21,7 +21,7 @@ type Answer = Result<Response<v1::UpdatePreview>, Status>;
 impl Previews for GrpcAdapter {
     async fn create_user(&self, request: Request<v1::CreateUserRequest>) -> Answer {
         let caller = caller(&request)?;
-        let (username, spec) = self.new_user(request.into_inner()).await?;
+        let (username, spec) = self.new_user(&caller, request.into_inner()).await?;
         shown(self.service.preview_creation(&caller, username, spec).await?)
     }
 
@@ -29,7 +29,7 @@ impl Previews for GrpcAdapter {
         let (caller, request) = (caller(&request)?, request.into_inner());
         let username = name::username(&request.username).map_err(ApiError::from)?;
         let deletion = DeleteUser { username, expected_revision: request.expected_revision };
-        shown(self.service.preview_deletion(&caller, deletion).await?)
+        shown(self.service.preview_deletion(&caller, deletion, request.may_return).await?)
     }
 
     async fn create_group(&self, request: Request<v1::CreateGroupRequest>) -> Answer {

@@ -131,6 +131,16 @@ impl Tokens for GrpcAdapter {
         Ok(answer(changed.index, v1::CreateTokenResponse { result: Some(result(&changed)) }))
     }
 
+    async fn keep_token(
+        &self,
+        request: Request<v1::KeepTokenRequest>,
+    ) -> Result<Response<v1::KeepTokenResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::KeepTokenRequest { name, expires_at, request_id: id } = request.into_inner();
+        let changed = self.service.keep_token(&caller, request_id(&id)?, name, expires_at).await?;
+        Ok(answer(changed.index, v1::KeepTokenResponse { result: Some(result(&changed)) }))
+    }
+
     async fn list_tokens(
         &self,
         request: Request<v1::ListTokensRequest>,

@@ -1,6 +1,7 @@
 //! The gRPC service `Users`, which creates, reads, updates and deletes users.
 
 use flotilla_auth::name;
+use flotilla_model::command::DeleteUser;
 use flotilla_model::{Rule, Rules, State, User, UserSpec, Username};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::users_server::Users;
@@ -33,7 +34,7 @@ impl Users for GrpcAdapter {
         let caller = caller(&request)?;
         let request = request.into_inner();
         let (id, make_folders) = (request_id(&request.request_id)?, request.make_folders || !request.preset.is_empty());
-        let (username, spec) = self.new_user(request).await?;
+        let (username, spec) = self.new_user(&caller, request).await?;
         let created = self.service.create_user(&caller, id, username, spec).await?;
         let folders_made = match make_folders {
             true => Some(self.service.make_first_folders(&caller, &created).await),
@@ -185,10 +186,11 @@ impl Users for GrpcAdapter {
         request: Request<v1::DeleteUserRequest>,
     ) -> Result<Response<v1::DeleteUserResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::DeleteUserRequest { username, expected_revision, request_id: id } = request.into_inner();
+        let v1::DeleteUserRequest { username, expected_revision, request_id: id, may_return } = request.into_inner();
         let id = request_id(&id)?;
         let username = name::username(&username).map_err(ApiError::from)?;
-        let changed = self.service.delete_user(&caller, id, username, expected_revision).await?;
+        let changed =
+            self.service.delete_user(&caller, id, DeleteUser { username, expected_revision }, may_return).await?;
         Ok(answer(changed.index, v1::DeleteUserResponse { result: Some(result(&changed)) }))
     }
 
@@ -206,6 +208,7 @@ impl Users for GrpcAdapter {
 impl GrpcAdapter {
     pub(super) async fn new_user(
         &self,
+        caller: &Caller,
         request: v1::CreateUserRequest,
     ) -> Result<(Username, WithSecret<UserSpec>), ApiError> {
         let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
@@ -214,7 +217,7 @@ impl GrpcAdapter {
         if !request.preset.is_empty() {
             Preset::parse(&request.preset)?.add_to(&mut input.permissions);
         }
-        let spec = self.service.spec(&username, input).await?;
+        let spec = self.service.spec_of_new_user(caller, &username, input).await?;
         Ok((username, spec))
     }
 

@@ -17,7 +17,7 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("authority_added", "{actor} added the SSH authority {object}"),
     ("authority_removed", "{actor} removed the SSH authority {object}"),
     ("certificates_revoked", "{actor} revoked certificates of {object}: {certificates}"),
-    ("admin_logged_in", "{object} logged in as an admin"),
+    ("admin_logged_in", "{actor} logged in as an admin"),
     ("file_events_in_doubt", "{node} failed during a session of {user}. File events since {since} may be missing"),
     ("file_events_lost", "A node may have lost file events: up to {count}"),
     ("action_given_up", "The hook call for event {object} was given up"),

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 
 /// The user fields that the server sets. They are ignored in requests.
-pub(crate) const OUTPUT_ONLY: [&str; 23] = [
+pub(crate) const OUTPUT_ONLY: [&str; 24] = [
     "id",
     "has_password",
     "used_quota_size",
@@ -32,6 +32,7 @@ pub(crate) const OUTPUT_ONLY: [&str; 23] = [
     "effective",
     "inherited",
     "lockout",
+    "sign_on",
     // Added to the response of a change that ended sessions.
     "unconfirmed_nodes",
 ];

@@ -30,14 +30,14 @@ pub(crate) use shown::{Filesystem, Nothing, UserShown, membership_shown, permiss
 pub(crate) struct UserBody {
     /// The user's name, at most 255 bytes, without `/` and `:`. Optional in a PUT, whose URL names the user.
     pub username: String,
-    /// 0 is disabled and 1 is enabled. If omitted, a new user is enabled and a replaced user keeps its status.
+    /// 0 is disabled and 1 is enabled. A new user is enabled by default. A PUT needs the field.
     #[schemars(range(max = 1))]
     pub status: Option<u32>,
     email: String,
     /// When the user expires, in milliseconds since 1970. 0 means never.
     expiration_date: u64,
-    /// A plain password, or a hash in a supported format. If it is omitted or empty, a PUT keeps the stored password.
-    /// With `admin.revoke_as_sftpgo`, an empty one removes it.
+    /// A plain password, or a hash in a supported format. A PUT keeps the stored password if the field is omitted,
+    /// and removes it if the field is empty.
     pub password: Option<String>,
     /// How to interpret `password`. `auto` stores a supported hash, refuses other hashes, and treats anything else as a
     /// plain password. `clear` always treats it as a plain password. `hash` requires a hash.
@@ -45,7 +45,7 @@ pub(crate) struct UserBody {
     /// The user's SSH public keys, each as a line in `authorized_keys` format.
     public_keys: Vec<String>,
     /// An absolute path in a configured storage. If empty, a folder named after the user in the first storage.
-    home_dir: String,
+    pub home_dir: String,
     /// The settings of the user's own object store, used instead of `home_dir`. See docs/object-storage.md.
     pub filesystem: Value,
     /// The owner of new files on the nodes. 0 means the service's own user.
@@ -90,7 +90,7 @@ impl UserBody {
         OmittedFields { status: self.status.is_none(), groups: self.groups.is_none(), ..of_rules }
     }
 
-    /// Returns whether the body has `"password": ""`, which removes the password in SFTPGo.
+    /// Returns whether the body has `"password": ""`, which removes the password.
     pub(crate) fn has_empty_password(&self) -> bool {
         self.password.as_deref() == Some("")
     }

@@ -14,6 +14,7 @@ use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::json::body::{FromJsonBody, deserialize_body};
+use crate::service::records::bindings::BindingChange;
 use crate::service::{Caller, Service};
 
 #[derive(Deserialize, JsonSchema)]
@@ -21,6 +22,9 @@ use crate::service::{Caller, Service};
 pub(super) struct BindingInput {
     /// The person's value of `name_claim`. Its ASCII case does not matter.
     name: String,
+    /// Frees a binding that has this name already. Otherwise such a binding stays as it is.
+    #[serde(default)]
+    again: bool,
 }
 
 impl FromJsonBody for BindingInput {
@@ -45,7 +49,8 @@ pub(super) async fn set(
     Path(username): Path<String>,
     JsonBody(input): JsonBody<BindingInput>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    Ok(done(&service.set_binding(&caller, id.request_id, &username, Some(&input.name)).await?, "User bound"))
+    let change = BindingChange::Bind { name: &input.name, again: input.again };
+    Ok(done(&service.set_binding(&caller, id.request_id, &username, change).await?, "User bound"))
 }
 
 pub(super) async fn remove(
@@ -54,5 +59,5 @@ pub(super) async fn remove(
     id: RequestIdHeader,
     Path(username): Path<String>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    Ok(done(&service.set_binding(&caller, id.request_id, &username, None).await?, "Binding removed"))
+    Ok(done(&service.set_binding(&caller, id.request_id, &username, BindingChange::Remove).await?, "Binding removed"))
 }

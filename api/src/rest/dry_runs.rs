@@ -16,7 +16,6 @@ use crate::json::ip_lists::IpListEntryInput;
 use crate::json::shape::JsonRecord;
 use crate::json::user::UserBody;
 use crate::service::records::dry_run::{AccessAnswer, AccessQuestion};
-use crate::service::records::kept_credentials;
 use crate::service::records::preview::Preview;
 use crate::service::{Caller, Service};
 
@@ -40,14 +39,15 @@ pub(super) async fn preview(
     QueryParams(query): QueryParams<PreviewQuery>,
     JsonBody(body): JsonBody<UserBody>,
 ) -> Answer {
-    let has_empty_password = body.has_empty_password();
+    let has_default_home = body.home_dir.is_empty();
     let (username, spec, omitted) = super::users::replacement(&service, &username, body).await?;
     if query.create {
+        if has_default_home {
+            service.check_default_home(&caller, &username, &spec.record).await?;
+        }
         return shown(service.preview_creation(&caller, username, spec).await?);
     }
-    if has_empty_password && omitted.password {
-        kept_credentials::warn_of_password(&service.local_state(), &caller, &username);
-    }
+    omitted.require_status()?;
 
     let patch =
         WithSecret { record: omitted.patch(&service.local_state(), &username, spec.record), sealed: spec.sealed };
@@ -67,6 +67,8 @@ pub(super) async fn preview_record<S: JsonRecord>(
     if query.create {
         return shown(service.preview_new_record(&caller, name, spec).await?);
     }
+    omitted.require_status()?;
+
     let replace = |stored: &mut S| {
         spec.fill_omitted(stored, &omitted);
         *stored = spec;

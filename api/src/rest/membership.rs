@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::extract::JsonBody;
+use super::extract::{JsonBody, QueryParams};
 use super::reply::{JsonResponse, Message};
 use super::tokens::not_shown_again;
 use super::{ErrorResponse, RequestIdHeader};
@@ -101,14 +101,22 @@ pub(super) struct NodeRemoved {
     notes: Vec<String>,
 }
 
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct RemovalQuery {
+    /// Lets the present join secret go on admitting nodes, although the removed node knows it.
+    keep_join_secret: bool,
+}
+
 pub(super) async fn remove(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     id_header: RequestIdHeader,
+    QueryParams(query): QueryParams<RemovalQuery>,
     Path(id): Path<String>,
 ) -> Result<JsonResponse<NodeRemoved>, ErrorResponse> {
     let RemovalOutcome { changed, gone, notes } =
-        service.remove_node(&caller, id_header.request_id, node_id(&id)?).await?;
+        service.remove_node(&caller, id_header.request_id, node_id(&id)?, query.keep_join_secret).await?;
     Ok(JsonResponse::of(&changed, NodeRemoved { gone, notes }))
 }
 

@@ -63,6 +63,8 @@ pub(super) async fn replace<S: JsonRecord>(
     }
     shape::fit_secrets::<S>(&service, &name, &mut body);
     let spec = S::spec(&service, &name, body).await?;
+    omitted.require_status()?;
+
     let (id, expected) = (change_headers.request_id, change_headers.expected_revision);
     let changed = shape::replace(&service, &caller, id, name, expected, (spec, omitted)).await?;
     Ok(done(&changed, format!("{} updated", titled::<S>())).revision(changed.index))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_auth::name;
+use flotilla_model::command::DeleteUser;
 use flotilla_model::{User, UserPatch, UserSpec, Username};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,6 @@ use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::user::{UserBody, UserShown};
 use crate::service::records::filesystem::{WithSecret, drop_absent_secrets};
 use crate::service::records::input::UserInput;
-use crate::service::records::kept_credentials;
 use crate::service::records::omitted::OmittedFields;
 use crate::service::records::password_resets::PasswordReset;
 use crate::service::records::presets::Preset;
@@ -29,6 +29,7 @@ pub(super) fn shown(service: &Service, state: &flotilla_model::State, user: &Use
     UserShown::of(service, state, user)
         .with_inheritance(service, state, user)
         .with_activity(state.activity(&user.username))
+        .with_binding(state, user)
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -86,7 +87,7 @@ pub(super) async fn create(
     if let Some(name) = &query.preset {
         Preset::parse(name)?.add_to(&mut input.permissions);
     }
-    let spec = service.spec(&username, input).await?;
+    let spec = service.spec_of_new_user(&caller, &username, input).await?;
     let created = service.create_user(&caller, id_header.request_id, username.clone(), spec).await?;
     if query.make_folders || query.preset.is_some() {
         service.make_first_folders(&caller, &created).await;
@@ -111,13 +112,11 @@ pub(super) async fn replace(
     Path(username): Path<String>,
     JsonBody(body): JsonBody<UserBody>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    let has_empty_password = body.has_empty_password();
     let (username, spec, omitted) = replacement(&service, &username, body).await?;
+    omitted.require_status()?;
+
     let (id, expected) = (change_headers.request_id, change_headers.expected_revision);
     let mut changed = service.replace_user(&caller, id, username.clone(), expected, spec, omitted).await?;
-    if has_empty_password {
-        kept_credentials::warn_of_password(&service.local_state(), &caller, &username);
-    }
 
     let revision = changed.index;
     if query.disconnect == 1 {
@@ -145,21 +144,29 @@ pub(super) async fn replacement(
     drop_absent_secrets(&mut body.filesystem, service.filesystem_shown(&service.local_state(), &username));
 
     let omitted = body.omitted();
-    let removes_password = body.has_empty_password() && service.revokes_as_sftpgo();
+    let removes_password = body.has_empty_password();
     let spec = service.spec(&username, body.try_into()?).await?;
     let omitted = OmittedFields { password: spec.record.password_hash.is_none() && !removes_password, ..omitted };
     Ok((username, spec, omitted))
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct DeleteQuery {
+    /// Deletes the user even if its directory would create it again at its next login.
+    may_return: bool,
 }
 
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     change_headers: ChangeHeaders,
+    QueryParams(query): QueryParams<DeleteQuery>,
     Path(username): Path<String>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
     let username = name::username(&username).map_err(ApiError::from)?;
-    let changed =
-        service.delete_user(&caller, change_headers.request_id, username, change_headers.expected_revision).await?;
+    let deletion = DeleteUser { username, expected_revision: change_headers.expected_revision };
+    let changed = service.delete_user(&caller, change_headers.request_id, deletion, query.may_return).await?;
     Ok(done(&changed, "User deleted"))
 }
 
@@ -189,7 +196,7 @@ pub(super) async fn reset_password(
     Ok(done(&changed, "Password updated"))
 }
 
-/// Removes a user's password. A PUT cannot do this, because it keeps a password that is omitted or empty.
+/// Removes a user's password, and changes nothing else.
 pub(super) async fn remove_password(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,

@@ -2,7 +2,7 @@
 
 mod authorities;
 pub mod bans;
-mod bindings;
+pub mod bindings;
 pub mod dry_run;
 pub mod filesystem;
 pub mod folders;
@@ -12,7 +12,6 @@ pub(crate) mod group_members;
 pub mod groups;
 mod home_folders;
 pub mod input;
-pub(crate) mod kept_credentials;
 pub(crate) mod login_methods;
 pub mod mounts;
 pub(crate) mod nested_fields;
@@ -31,6 +30,7 @@ mod tenants;
 pub(crate) mod unsupported;
 mod unused_passwords;
 mod upload_modes;
+mod used_homes;
 mod user_names;
 pub mod user_search;
 pub(super) mod user_walks;

@@ -119,7 +119,7 @@ async fn a_slash_at_the_end_makes_no_other_route() {
     server.add("b").await;
     assert_eq!(server.get("/users/a/").await.json()["username"], "a");
     assert_eq!(server.get("/users/?offset=1&limit=1").await.json()[0]["username"], "b", "with the query");
-    for path in ["/livez/", "/readyz/", "/metrics/", "/api/v2/openapi.json/"] {
+    for path in ["/livez/", "/readyz/", "/api/v2/openapi.json/"] {
         assert_eq!(server.bare(Method::GET, path, &[], Body::empty()).await.status, StatusCode::OK, "{path}");
     }
 }

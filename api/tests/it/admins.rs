@@ -146,7 +146,7 @@ async fn disabling_demoting_or_deleting_an_admin_acts_on_the_next_call() {
     let token = server.admin_token("ann").await;
     let list = async || server.as_bearer(&token, Method::GET, "/users", Value::Null).await.status;
     assert_eq!(list().await, StatusCode::OK);
-    let demoted = json!({"permissions": ["view_conns"]});
+    let demoted = json!({"status": 1, "permissions": ["view_conns"]});
     assert_eq!(server.send(Method::PUT, "/admins/ann", &demoted).await.status, StatusCode::OK);
     assert_eq!(list().await, StatusCode::FORBIDDEN);
     let restored = json!({"permissions": ["view_users"], "status": 1});
@@ -216,7 +216,7 @@ async fn an_admin_cannot_lock_themselves_out() {
     let put = async |body: Value| server.as_bearer(&token, Method::PUT, "/admins/ann", body).await;
     for (body, why) in [
         (json!({"permissions": ["*"], "status": 0}), "disable"),
-        (json!({"permissions": ["view_users"]}), "permissions"),
+        (json!({"status": 1, "permissions": ["view_users"]}), "permissions"),
     ] {
         let answer = put(body).await;
         assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{why}");
@@ -224,7 +224,7 @@ async fn an_admin_cannot_lock_themselves_out() {
     }
     let deleted = server.as_bearer(&token, Method::DELETE, "/admins/ann", Value::Null).await;
     assert_eq!(deleted.status, StatusCode::BAD_REQUEST);
-    assert_eq!(put(json!({"permissions": ["*"], "email": "a@example.org"})).await.status, StatusCode::OK);
+    assert_eq!(put(json!({"status": 1, "permissions": ["*"], "email": "a@example.org"})).await.status, StatusCode::OK);
 }
 
 #[tokio::test]
@@ -294,7 +294,7 @@ async fn an_api_key_acts_for_its_admin_or_for_one_who_allows_it() {
     let free = make(json!({"name": "any", "scope": 1})).await.json()["key"].as_str().expect("a key").to_owned();
     assert_eq!(list(&free).await.status, StatusCode::UNAUTHORIZED, "for whom?");
     assert_eq!(list(&format!("{free}.ann")).await.status, StatusCode::UNAUTHORIZED, "not allowed");
-    let allowed = json!({"permissions": ["view_users"], "filters": {"allow_api_key_auth": true}});
+    let allowed = json!({"status": 1, "permissions": ["view_users"], "filters": {"allow_api_key_auth": true}});
     server.send(Method::PUT, "/admins/ann", &allowed).await;
     assert_eq!(list(&format!("{free}.ann")).await.status, StatusCode::OK);
 
@@ -338,7 +338,8 @@ async fn an_admin_with_a_role_sees_and_makes_only_users_of_it() {
     let star = json!({"username": "x", "permissions": ["*"], "role": "east"});
     assert_eq!(server.send(Method::POST, "/admins", &star).await.status, StatusCode::BAD_REQUEST);
     let token = server.admin_token("ann").await;
-    let user = |name: &str, role: &str| json!({"username": name, "permissions": {"/": ["*"]}, "role": role});
+    let user =
+        |name: &str, role: &str| json!({"status": 1, "username": name, "permissions": {"/": ["*"]}, "role": role});
     server.send(Method::POST, "/users", &user("w", "west")).await;
     server.send(Method::POST, "/users", &user("n", "")).await;
     let made = server.as_bearer(&token, Method::POST, "/users", user("e", "")).await;
@@ -374,7 +375,7 @@ async fn an_admin_with_a_role_gives_no_home_beyond_it() {
     let held = json!(["add_users", "edit_users", "view_users"]);
     server.add_admin("ann", json!({"role": "east", "permissions": held})).await;
     let token = server.admin_token("ann").await;
-    let user = |name: &str, role: &str, home: &str| json!({"username": name, "permissions": {"/": ["*"]}, "role": role, "home_dir": home});
+    let user = |name: &str, role: &str, home: &str| json!({"status": 1, "username": name, "permissions": {"/": ["*"]}, "role": role, "home_dir": home});
     for (name, role, home) in [("w", "west", "/srv/files/deep/west"), ("acme", "east", "/srv/files/acme")] {
         assert_eq!(server.send(Method::POST, "/users", &user(name, role, home)).await.status, StatusCode::CREATED);
     }

@@ -72,8 +72,8 @@ async fn huge_deep_mistyped_and_unknown_are_said_on_every_route_and_change_nothi
 /// Returns the path and a creation body for each kind of record.
 fn kinds() -> [(&'static str, Value); 5] {
     [
-        ("users", json!({"username": "one", "permissions": {"/": ["*"]}})),
-        ("admins", json!({"username": "one", "permissions": ["*"]})),
+        ("users", json!({"status": 1, "username": "one", "permissions": {"/": ["*"]}})),
+        ("admins", json!({"status": 1, "username": "one", "permissions": ["*"]})),
         ("groups", json!({"name": "one"})),
         ("folders", json!({"name": "one"})),
         ("roles", json!({"name": "one"})),

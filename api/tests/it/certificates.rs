@@ -41,7 +41,7 @@ async fn server(ca: &Ca, clients: &Ca) -> Server {
     Server::start_on(([127, 0, 0, 1], 0).into(), Some(tls)).await
 }
 
-fn spec(permissions: &[&str]) -> AdminSpec {
+pub fn spec(permissions: &[&str]) -> AdminSpec {
     AdminSpec {
         status: Status::Enabled,
         password_hash: None,

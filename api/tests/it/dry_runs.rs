@@ -22,7 +22,7 @@ async fn a_preview_changes_nothing_and_names_the_sessions_that_the_change_then_e
     let preview = server.users().preview_update(request.clone()).await.unwrap().into_inner();
     assert_eq!((preview.open_sessions, preview.session_ids), (2, vec![sessions[1].to_string()]));
     for (permission, ending) in [("*", 0), ("list", 2)] {
-        let body = json!({"username": "acme", "permissions": {"/": [permission]}});
+        let body = json!({"status": 1, "username": "acme", "permissions": {"/": [permission]}});
         assert_eq!(server.send(Method::POST, "/users/acme/preview", &body).await.json()["ending_sessions"], ending);
     }
     let outdated = v1::UpdateUserRequest { expected_revision: Some(1), ..request.clone() };

@@ -30,7 +30,7 @@ async fn next(events: &mut tonic::Streaming<v1::Event>) -> v1::Event {
 async fn an_event_says_who_from_where_before_and_after_without_secrets() {
     let server = Server::start().await;
     server.add("alice").await;
-    let body = json!({"permissions": {"/": ["list"]}, "password": "new secret", "max_sessions": 3});
+    let body = json!({"status": 1, "permissions": {"/": ["list"]}, "password": "new secret", "max_sessions": 3});
     assert_eq!(server.send(Method::PUT, "/users/alice", &body).await.status, StatusCode::OK);
     let page = server.get("/events").await.json();
     let last = page["events"].as_array().expect("a list").last().expect("an event").clone();
@@ -268,7 +268,7 @@ async fn the_log_names_each_change_once_and_refused_logins_and_keys_that_outlive
     let mut lines = Lines::from_now();
     let server = Server::start().await;
     server.add("alice").await;
-    let body = json!({"permissions": {"/": ["list"]}, "password": "new secret", "max_sessions": 3});
+    let body = json!({"status": 1, "permissions": {"/": ["list"]}, "password": "new secret", "max_sessions": 3});
     assert_eq!(server.send(Method::PUT, "/users/alice", &body).await.status, StatusCode::OK);
     server.cluster.local.register();
     server.cluster.local.apply(Command::Note(Note::NodeDrains { node: NodeId(1) }));

@@ -10,26 +10,26 @@ use crate::fixture::{Server, user};
 #[tokio::test]
 async fn a_replacement_without_a_status_enables_nobody() {
     let server = Server::start().await;
-    let disabled = json!({"username": "ann", "status": 0, "password": "correct horse", "permissions": {"/": ["*"]}, "email": "a@example.org"});
+    let disabled = json!({"username": "ann", "status": 0, "permissions": {"/": ["*"]}, "email": "a@example.org"});
     assert_eq!(server.send(Method::POST, "/users", &disabled).await.status, StatusCode::CREATED);
+
     let silent = json!({"username": "ann", "permissions": {"/": ["list"]}, "max_sessions": 2});
     let null = json!({"username": "ann", "status": null, "permissions": {"/": ["list"]}, "max_sessions": 2});
     for (method, path, body) in [
-        (Method::PUT, "/users/ann", silent.clone()),
-        (Method::PUT, "/users/ann", null),
-        (Method::POST, "/loaddata", json!({"users": [silent]})),
+        (Method::PUT, "/users/ann", &silent),
+        (Method::PUT, "/users/ann", &null),
+        (Method::POST, "/users/ann/preview", &silent),
     ] {
-        let answer = server.send(method, path, &body).await;
-        assert_eq!(answer.status, StatusCode::OK, "{path}: {}", answer.text);
-        let read = server.get("/users/ann").await.json();
-        assert_eq!((&read["status"], &read["has_password"]), (&json!(0), &json!(true)), "{path}: kept");
-        assert_eq!(
-            (&read["max_sessions"], &read["permissions"]["/"]),
-            (&json!(2), &json!(["list"])),
-            "{path}: replaced"
-        );
-        assert!(read.get("email").is_none(), "{path}: all else is replaced: {read}");
+        let answer = server.send(method, path, body).await;
+        assert_eq!((answer.status, &answer.json()["field"]), (StatusCode::BAD_REQUEST, &json!("status")), "{path}");
     }
+
+    let loaded = server.send(Method::POST, "/loaddata", &json!({"users": [silent]})).await;
+    assert_eq!(loaded.status, StatusCode::OK, "{}", loaded.text);
+    let read = server.get("/users/ann").await.json();
+    assert_eq!((&read["status"], &read["max_sessions"]), (&json!(0), &json!(2)));
+    assert!(read.get("email").is_none(), "all else is replaced: {read}");
+
     let enabled = json!({"status": 1, "permissions": {"/": ["list"]}});
     assert_eq!(server.send(Method::PUT, "/users/ann", &enabled).await.status, StatusCode::OK);
     assert_eq!(server.get("/users/ann").await.json()["status"], 1);
@@ -49,8 +49,10 @@ async fn a_replacement_without_a_status_enables_no_admin() {
         assert_eq!(loaded.status, StatusCode::OK, "{}", loaded.text);
         assert_eq!(server.get("/admins/ann").await.json()["status"], status);
     }
-    for (said, status) in [(json!({"status": 0}), 0), (json!({"email": "b@example.org"}), 0), (json!({"status": 1}), 1)]
-    {
+
+    let refused = server.send(Method::PUT, "/admins/ann", &admin(json!({}))["admins"][0]).await;
+    assert_eq!((refused.status, &refused.json()["field"]), (StatusCode::BAD_REQUEST, &json!("status")));
+    for (said, status) in [(json!({"status": 0}), 0), (json!({"status": 1}), 1)] {
         let replaced = server.send(Method::PUT, "/admins/ann", &admin(said)["admins"][0]).await;
         assert_eq!(replaced.status, StatusCode::OK, "{}", replaced.text);
         assert_eq!(server.get("/admins/ann").await.json()["status"], status);

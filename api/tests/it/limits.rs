@@ -74,7 +74,7 @@ async fn a_field_that_is_too_long_is_refused_before_it_takes_room_in_the_log() {
     };
     let user = json!({"username": "bob", "permissions": {"/": ["*"]}});
     refused(Method::POST, "/users", user.clone(), "additional_info").await;
-    refused(Method::PUT, "/users/alice", json!({"permissions": {"/": ["*"]}}), "description").await;
+    refused(Method::PUT, "/users/alice", json!({"status": 1, "permissions": {"/": ["*"]}}), "description").await;
     refused(Method::POST, "/groups", json!({"name": "g"}), "description").await;
     refused(Method::POST, "/folders", json!({"name": "f"}), "description").await;
     refused(Method::POST, "/roles", json!({"name": "r"}), "description").await;

@@ -39,7 +39,17 @@ async fn readiness_tells_its_reasons_to_anybody_and_liveness_is_another_thing() 
     assert_eq!(busy.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(busy.json(), json!({"ready": false, "reasons": ["draining"]}));
     assert_eq!(get("/livez").await.status, StatusCode::OK);
-    assert_eq!(get("/metrics").await.status, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn the_metrics_need_a_token_on_loopback_too() {
+    let server = Server::start().await;
+    let bearer = format!("Bearer {ROOT}");
+
+    let without = server.bare(Method::GET, "/metrics", &[], Body::empty()).await;
+    let with = server.bare(Method::GET, "/metrics/", &[("authorization", &bearer)], Body::empty()).await;
+
+    assert_eq!([without.status, with.status], [StatusCode::UNAUTHORIZED, StatusCode::OK]);
 }
 
 #[tokio::test]

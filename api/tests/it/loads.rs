@@ -26,7 +26,7 @@ async fn a_load_is_answered_under_its_own_id_and_its_repetition_the_same() {
     let id = uuid::Uuid::now_v7().to_string();
     let first = load(&server, &id, "", &dump("first")).await;
     assert_eq!((first.status, first.header("flotilla-request-id")), (StatusCode::OK, id.as_str()), "{}", first.text);
-    let change = json!({"permissions": {"/": ["*"]}, "description": "changed since"});
+    let change = json!({"status": 1, "permissions": {"/": ["*"]}, "description": "changed since"});
     assert_eq!(server.send(Method::PUT, "/users/u7", &change).await.status, StatusCode::OK);
     let told = server.cluster.state().last_event_number();
     // The load's cuts may not have taken effect on every node yet.

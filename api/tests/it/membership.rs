@@ -50,7 +50,7 @@ async fn learners_do_not_make_up_for_the_votes_that_a_removal_takes() {
         apply(&server, Command::Expire(Expire { node, epoch, last_renewal: 0 }));
     }
     let remove = async |node| {
-        let request = v1::RemoveNodeRequest { node, request_id: String::new() };
+        let request = v1::RemoveNodeRequest { node, ..Default::default() };
         server.membership().remove_node(request).await
     };
     let told = remove(5).await.expect_err("three of seven votes would be left");

@@ -35,8 +35,8 @@ impl Server {
     /// Sends a password through every call that takes one, and returns which calls accepted it.
     async fn by_each_way(&self, password: &str) -> Vec<bool> {
         let permissions = json!({"/": ["*"]});
-        let user_body = json!({"username": "ann", "password": password, "permissions": permissions});
-        let admin_body = json!({"username": "ann", "password": password, "permissions": ["view_users"]});
+        let user_body = json!({"status": 1, "username": "ann", "password": password, "permissions": permissions});
+        let admin_body = json!({"status": 1, "username": "ann", "password": password, "permissions": ["view_users"]});
         let rest = [
             (Method::POST, "/users", user_body.clone()),
             (Method::PUT, "/users/ann", user_body.clone()),

@@ -133,7 +133,7 @@ async fn a_members_history_has_the_changes_of_its_group_while_it_was_one() {
     set_sessions(1).await;
     add(&server, "/users", member("ann", "edi", 1)).await;
     set_sessions(2).await;
-    server.send(Method::PUT, "/users/ann", &json!({"permissions": {"/": ["*"]}, "groups": []})).await;
+    server.send(Method::PUT, "/users/ann", &json!({"status": 1, "permissions": {"/": ["*"]}, "groups": []})).await;
     set_sessions(3).await;
     let kinds = async |query: &str| {
         let page = server.get(&format!("/events?{query}")).await.json();
@@ -147,7 +147,7 @@ async fn a_members_history_has_the_changes_of_its_group_while_it_was_one() {
 #[tokio::test]
 async fn a_forgotten_mark_and_a_lock_out_get_warnings() {
     let server = Server::start().await;
-    let user = |filters: Value| json!({"username": "ann", "password": "correct horse", "permissions": {"/": ["*"]}, "filters": filters});
+    let user = |filters: Value| json!({"status": 1, "username": "ann", "password": "correct horse", "permissions": {"/": ["*"]}, "filters": filters});
     let patterns = |kind: &str, pattern: &str| json!({"file_patterns": [{"path": "/", kind: [pattern]}]});
     add(&server, "/users", user(patterns("denied_patterns", "*.exe"))).await;
     let denying = |field: &str, items: Value| {

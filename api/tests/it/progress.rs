@@ -103,7 +103,7 @@ async fn a_scan_is_not_told_to_an_admin_who_gets_another_role_meanwhile() {
     for role in ["east", "west"] {
         assert_eq!(server.send(Method::POST, "/roles", &json!({"name": role})).await.status, StatusCode::CREATED);
     }
-    let admin = |role: &str| json!({"username": "ann", "permissions": ["quota_scans", "view_conns"], "role": role});
+    let admin = |role: &str| json!({"status": 1, "username": "ann", "permissions": ["quota_scans", "view_conns"], "role": role});
     assert_eq!(server.send(Method::POST, "/admins", &admin("east")).await.status, StatusCode::CREATED);
     let user = json!({"username": "e", "permissions": {"/": ["*"]}, "role": "east"});
     assert_eq!(server.send(Method::POST, "/users", &user).await.status, StatusCode::CREATED);

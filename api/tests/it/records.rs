@@ -189,7 +189,7 @@ async fn a_dump_loads_into_another_cluster_with_its_passwords() {
         let user = json!({"username": name, "permissions": {"/": ["*"]}, "groups": [{"name": "g", "type": 3}]});
         server.make("/users", user).await;
     }
-    let password = json!({"permissions": {"/": ["*"]}, "password": "correct horse"});
+    let password = json!({"status": 1, "permissions": {"/": ["*"]}, "password": "correct horse"});
     server.send(Method::PUT, "/users/u599", &password).await;
     let dump = server.get("/dumpdata?output-data=1").await;
     assert_eq!(dump.status, StatusCode::OK);

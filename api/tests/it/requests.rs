@@ -31,7 +31,9 @@ async fn a_repeated_request_answers_the_same_and_does_nothing_twice() {
 #[tokio::test]
 async fn a_repeated_change_names_the_index_at_which_it_was_made() {
     let server = Server::start().await;
-    let body = |text: &str| json!({"username": "eve", "permissions": {"/": ["*"]}, "description": text}).to_string();
+    let body = |text: &str| {
+        json!({"status": 1, "username": "eve", "permissions": {"/": ["*"]}, "description": text}).to_string()
+    };
     server.call(Method::POST, "/users", &[], body("made")).await;
     let id = uuid::Uuid::now_v7().to_string();
     let once = [("flotilla-request-id", id.as_str())];
@@ -177,10 +179,12 @@ async fn an_update_on_an_old_revision_changes_nothing() {
     let read = server.get("/users/carol").await;
     let etag = read.header("etag").to_owned();
     assert_eq!(etag, format!("\"{}\"", read.json()["revision"]));
-    let body = json!({"permissions": {"/": ["*"]}, "max_sessions": 1}).to_string();
+    let body = json!({"status": 1, "permissions": {"/": ["*"]}, "max_sessions": 1}).to_string();
     let matched = [("if-match", etag.as_str())];
     assert_eq!(server.call(Method::PUT, "/users/carol", &matched, body.clone()).await.status, StatusCode::OK);
-    let late = server.call(Method::PUT, "/users/carol", &matched, body.replace('1', "2")).await;
+    let late = server
+        .call(Method::PUT, "/users/carol", &matched, body.replace(r#""max_sessions":1"#, r#""max_sessions":2"#))
+        .await;
     assert_eq!((late.status, &late.json()["code"]), (StatusCode::PRECONDITION_FAILED, &json!("revision_mismatch")));
     assert_eq!(server.get("/users/carol").await.json()["max_sessions"], 1);
 
@@ -204,7 +208,7 @@ async fn a_user_that_is_changed_while_its_sessions_cannot_be_ended_is_no_definit
     server.add("alice").await;
     server.log_in("alice");
     let id = uuid::Uuid::now_v7().to_string();
-    let body = json!({"permissions": {"/": ["*"]}, "description": "changed"}).to_string();
+    let body = json!({"status": 1, "permissions": {"/": ["*"]}, "description": "changed"}).to_string();
     let change = async || {
         let once = [("flotilla-request-id", id.as_str())];
         server.call(Method::PUT, "/users/alice?disconnect=1", &once, body.clone()).await

@@ -69,7 +69,7 @@ async fn another_change_under_a_used_id_is_refused_and_does_nothing() {
     let id = uuid::Uuid::now_v7().to_string();
     for _ in 0..2 {
         let read_anew = server.get("/users/ann").await.json();
-        let sent = json!({"description": "d", "permissions": read["permissions"], "revision": read_anew["revision"]});
+        let sent = json!({"status": 0, "description": "d", "permissions": read["permissions"], "revision": read_anew["revision"]});
         assert_eq!(under(&server, &id, "PUT", "/users/ann", Some(sent)).await.status, StatusCode::OK, "the same again");
     }
 }
@@ -104,7 +104,7 @@ async fn another_password_is_another_change_and_its_mark_gives_nothing_away() {
     server.add("ann").await;
     let id = uuid::Uuid::now_v7();
     let put = async |password: &str| {
-        let body = json!({"permissions": {"/": ["*"]}, "password": password});
+        let body = json!({"status": 1, "permissions": {"/": ["*"]}, "password": password});
         under(&server, &id.to_string(), "PUT", "/users/ann", Some(body)).await
     };
     assert_eq!(put("correct horse").await.status, StatusCode::OK);
@@ -112,7 +112,7 @@ async fn another_password_is_another_change_and_its_mark_gives_nothing_away() {
     is_reused(&put("battery staple").await, "another password");
     let mark = |id: uuid::Uuid| server.cluster.state().digest_of(RequestId(id.as_u128())).expect("marked");
     let other = uuid::Uuid::now_v7();
-    let body = json!({"permissions": {"/": ["*"]}, "password": "correct horse"});
+    let body = json!({"status": 1, "permissions": {"/": ["*"]}, "password": "correct horse"});
     under(&server, &other.to_string(), "PUT", "/users/ann", Some(body)).await;
     assert_ne!(mark(id), mark(other), "salted by the id");
 

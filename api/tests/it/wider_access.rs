@@ -45,7 +45,8 @@ fn values(rule: &Rule) -> (&'static str, Value) {
 }
 
 fn user(name: &str, field: &str, value: &Value) -> Value {
-    let mut user = json!({"username": name, "permissions": {"/": ["*"]}, "filters": {"portal": ["files", "links"]}});
+    let mut user =
+        json!({"status": 1, "username": name, "permissions": {"/": ["*"]}, "filters": {"portal": ["files", "links"]}});
     if ["virtual_folders", "total_data_transfer"].contains(&field) {
         user[field] = value.clone();
     } else {

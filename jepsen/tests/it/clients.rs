@@ -190,7 +190,7 @@ async fn an_open_to_read_and_create_makes_the_file_with_the_rights_and_quota_of_
     let refused = open(&sftp, "/third", OpenFlags::empty()).await.expect_err("two files are allowed");
     assert!(refused.to_string().contains("quota"), "{refused}");
 
-    let permissions = json!({"permissions": {"/": ["list", "download"]}});
+    let permissions = json!({"status": 1, "permissions": {"/": ["list", "download"]}});
     let (status, answer) = lab.rest(1).unwrap().put("/api/v2/users/locks", &permissions).await.unwrap();
     assert_eq!(status, 200, "{answer}");
     let reader = Sftp::login(one, "locks").await.unwrap().expect("login");

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use flotilla_jepsen::lab::Lab;
-use flotilla_jepsen::rest::Rest;
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -31,7 +30,7 @@ async fn a_missing_mount_option_is_refused_until_it_is_accepted_and_shows_until_
     let is_shown = async |times: usize| {
         let (_, status) = lab.cli(1, &["cluster", "status"]).await?;
         let notes = status.matches("without lookupcache=none: an upload can land in a folder that another node");
-        let (_, metrics) = Rest::new(lab.admin_port(3), None).get("/metrics").await?;
+        let (_, metrics) = lab.rest(3)?.get("/metrics").await?;
         let gauge = metrics.as_str().unwrap().lines().find(|line| line.starts_with("flotilla_mount_option_missing{"));
         Ok(notes.count() == times && gauge.is_some_and(|line| line.ends_with(&format!(" {times}"))))
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
 
-use flotilla_model::{CertificateId, KeyFingerprint, State, User};
+use flotilla_model::{CertificateId, KeyFingerprint, SshAuthority, State, User};
 
 use crate::{Cidr, PublicKey};
 
@@ -45,6 +45,15 @@ pub enum CertificateRefused {
 }
 
 impl Certificate {
+    /// Returns the cluster's authority that has signed the certificate.
+    pub fn find_authority<'a>(&self, state: &'a State) -> Result<&'a SshAuthority, CertificateRefused> {
+        let signer = KeyFingerprint::of_blob(self.authority.blob());
+        match state.ssh_authorities().find(|row| KeyFingerprint::of(&row.public_key) == Some(signer)) {
+            Some(authority) => Ok(authority),
+            None => Err(CertificateRefused::UnknownAuthority(signer)),
+        }
+    }
+
     /// Checks that the certificate logs `user` in from `address`.
     pub fn check(
         &self,
@@ -57,8 +66,7 @@ impl Certificate {
         let require = |holds: bool, refusal: CertificateRefused| if holds { Ok(()) } else { Err(refusal) };
         require(user.rules.allow_certificates, NotAllowed)?;
         let [key, signer] = [&self.key, &self.authority].map(|key| KeyFingerprint::of_blob(key.blob()));
-        let authority = state.ssh_authorities().find(|row| KeyFingerprint::of(&row.public_key) == Some(signer));
-        let authority = authority.ok_or(UnknownAuthority(signer))?;
+        let authority = self.find_authority(state)?;
         require(!authority.is_revoked(), RevokedAuthority(signer))?;
         require(!authority.revokes(self.serial, key), Revoked(self.serial))?;
         require(!self.is_signed_with_sha1, Sha1)?;

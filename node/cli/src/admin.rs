@@ -90,8 +90,8 @@ pub struct AdminFields {
     /// Address or network that the admin may connect from. Can be repeated. Replaces the current list. "" allows all.
     #[arg(long = "allowed-ip")]
     allow_list: Vec<String>,
-    /// Whether an API key that is not bound to an admin may act as this admin. With
-    /// `admin.revoke_as_sftpgo`, the admin's own keys need this too.
+    /// Whether an API key that is not bound to an admin may act as this admin. Turning it off removes the admin's own
+    /// keys.
     #[arg(long)]
     allow_api_key_auth: Option<bool>,
 }

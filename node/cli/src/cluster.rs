@@ -80,7 +80,14 @@ pub enum ClusterCommand {
         others_are_lost: bool,
     },
     /// Removes a node permanently. The cluster refuses it at once, and never reuses its id.
-    Remove { node: u64 },
+    ///
+    /// The node knows the join secret, so that secret admits no node afterwards.
+    Remove {
+        node: u64,
+        /// Lets the join secret go on admitting nodes. Use it only if the node's machine and disk stay yours.
+        #[arg(long)]
+        keep_join_secret: bool,
+    },
 }
 
 const COLUMNS: &[&str] =
@@ -108,7 +115,7 @@ pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format
         }
         ClusterCommand::Drain { node, wait, within } => drain(client, node, wait.then_some(within)).await,
         ClusterCommand::Wait { node, timeout } => wait(client, node, Duration::from_secs(timeout)).await,
-        ClusterCommand::Remove { node } => remove(client, node).await,
+        ClusterCommand::Remove { node, keep_join_secret } => remove(client, node, keep_join_secret).await,
         ClusterCommand::Recover { .. } => unreachable!("it runs without a connection"),
     }
 }
@@ -267,8 +274,8 @@ async fn wait(client: &Client, node: u64, time: Duration) -> Result<Output, CliE
     }
 }
 
-async fn remove(client: &Client, node: u64) -> Result<Output, CliError> {
-    let request = v1::RemoveNodeRequest { node, request_id: client.request_id.clone() };
+async fn remove(client: &Client, node: u64, keep_join_secret: bool) -> Result<Output, CliError> {
+    let request = v1::RemoveNodeRequest { node, keep_join_secret, request_id: client.request_id.clone() };
     let answer = client.membership().remove_node(request).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     let mut output = Output::changed(&format!("node {node} is removed"), answer.result);

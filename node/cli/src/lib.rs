@@ -248,7 +248,7 @@ async fn execute(command: AdminCommand, globals: Globals, machine: &Machine) -> 
     }
     let client = match &command {
         // A node refuses to remove itself.
-        AdminCommand::Cluster(cluster::ClusterCommand::Remove { node }) => {
+        AdminCommand::Cluster(cluster::ClusterCommand::Remove { node, .. }) => {
             Client::connect_to_other_than(*node, &globals).boxed_local().await?
         }
         _ => Client::connect(&globals).await?,

@@ -1,6 +1,7 @@
 //! The `flotilla sign-on` commands, which check the settings, bind users and revoke a person's tokens.
 
 mod bindings;
+mod file;
 mod tokens;
 
 use std::path::{Path, PathBuf};
@@ -24,8 +25,8 @@ pub enum SignOnCommand {
     },
     /// Lets the person with this name at the identity provider log in to the portal as a user.
     ///
-    /// The first login ties the binding to that person's account there. Binding again frees it, and ends the user's
-    /// logins to the portal. Another name also ends the user's links, if somebody has signed on.
+    /// The first login ties the binding to that person's account there. The same name again changes nothing.
+    /// Another name ends the user's logins to the portal, and also its links if somebody has signed on.
     #[command(
         after_help = "Examples:\n  flotilla sign-on bind acme ann@acme.example\n  flotilla sign-on bind --file names.csv"
     )]
@@ -34,11 +35,12 @@ pub enum SignOnCommand {
         username: Option<String>,
         /// The person's value of name_claim.
         name: Option<String>,
-        /// CSV file with a user and a name on each line, and no header. Lines that are bound already change nothing.
+        /// CSV file with a user and a name on each line. All lines are checked before the first change.
         #[arg(long, conflicts_with = "username")]
         file: Option<PathBuf>,
-        /// Binds those lines too, as after a change of the issuer. Also allows a new name where somebody has signed on.
-        #[arg(long, requires = "file", conflicts_with = "username")]
+        /// Frees a binding that has this name already, as after a change of the issuer. With --file, it also allows a
+        /// new name where somebody has signed on.
+        #[arg(long)]
         again: bool,
     },
     /// Removes a user's binding, and ends its logins to the portal. Its links end too, if somebody has signed on.
@@ -59,8 +61,8 @@ pub(super) async fn run(client: &Client, command: SignOnCommand) -> Result<Outpu
     match command {
         SignOnCommand::Check { .. } => unreachable!("it needs no client, and is answered before"),
         SignOnCommand::Bind { file: Some(file), again, .. } => bindings::bind_all(client, &file, again).await,
-        SignOnCommand::Bind { username, name, .. } => {
-            bindings::bind(client, username.unwrap_or_default(), name.unwrap_or_default()).await
+        SignOnCommand::Bind { username, name, again, .. } => {
+            bindings::bind(client, username.unwrap_or_default(), name.unwrap_or_default(), again).await
         }
         SignOnCommand::Unbind { username } => bindings::unbind(client, username).await,
         SignOnCommand::List => bindings::list(client).await,

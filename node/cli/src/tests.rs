@@ -344,8 +344,12 @@ async fn a_request_id_is_refused_where_a_secret_is_made() {
     let node = Node::start().await;
     let data = node.folder.path().display().to_string();
     let id = uuid::Uuid::now_v7().to_string();
-    let verbs: [&[&str]; 4] =
-        [&["token", "add", "t"], &["token", "reset", "--data", &data], &["api-key", "add", "k"], &["cluster", "token"]];
+    let verbs: [&[&str]; 4] = [
+        &["token", "add", "t", "--permission", "*"],
+        &["token", "reset", "--data", &data],
+        &["api-key", "add", "k"],
+        &["cluster", "token"],
+    ];
     for verb in verbs {
         let refused = node.run(&[verb, &["--request-id", &id]].concat()).await.expect_err("refused");
         assert_eq!(refused.code(), failure::USAGE, "{verb:?}");
@@ -448,11 +452,11 @@ async fn a_missing_https_is_named() {
 }
 
 #[tokio::test]
-async fn a_token_that_may_do_everything_says_so() {
+async fn a_token_gets_no_permission_by_default() {
     let node = Node::start().await;
-    let made = node.run(&["token", "add", "all"]).await.expect("made");
-    assert!(made.notes.iter().any(|note| note.contains("may do everything")), "{made:?}");
-    let made = node.run(&["token", "add", "some", "--permission", "view_users"]).await.expect("made");
-    assert!(made.notes.iter().all(|note| !note.contains("may do everything")), "{made:?}");
+    let refusal = Line::try_parse_from(["flotilla", "token", "add", "all"]).err().expect("it names no permission");
+    assert!(refusal.to_string().contains("--permission"), "{refusal}");
+
+    node.run(&["token", "add", "some", "--permission", "view_users"]).await.expect("made");
     node.run(&["token", "remove", "some"]).await.expect("revoked");
 }

@@ -21,8 +21,8 @@ pub enum TokenCommand {
     #[command(name = "add")]
     Create {
         name: String,
-        /// Admin permission, such as view_users. Can be repeated. Default: all ("*").
-        #[arg(long = "permission")]
+        /// Admin permission, such as view_users, or '*' for all. Can be repeated.
+        #[arg(long = "permission", required = true)]
         permissions: Vec<String>,
         /// The last valid day (2027-01-31, UTC), or the time of expiry ("2027-01-31 18:00").
         #[arg(long, default_value = "never", value_parser = date::parse, value_name = "DATE")]
@@ -30,6 +30,16 @@ pub enum TokenCommand {
         /// New file (mode 0600) for the token instead of stdout.
         #[arg(long)]
         out: Option<PathBuf>,
+    },
+    /// Makes a token or an API key last, which a person has made after a sign-on. Its secret stays.
+    ///
+    /// It then no longer ends with that person or its admin. Run this on a node, or after a login by password.
+    Keep {
+        /// The token's name, or key:ID for an API key.
+        name: String,
+        /// The last valid day (2027-01-31, UTC), or the time of expiry ("2027-01-31 18:00").
+        #[arg(long, default_value = "never", value_parser = date::parse, value_name = "DATE")]
+        expires_at: u64,
     },
     /// Lists names and permissions.
     List,
@@ -53,11 +63,13 @@ pub enum TokenCommand {
 pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<Output, CliError> {
     match command {
         TokenCommand::Create { name, permissions, expires_at, out } => {
-            let may_all = permissions.is_empty();
-            let permissions = if may_all { vec!["*".to_owned()] } else { permissions };
             let token = v1::Token { name, permissions, expires_at, ..v1::Token::default() };
-            let made = create(client, token, out).await?;
-            Ok(if may_all { made.with_note("it may do everything: --permission view_users narrows it") } else { made })
+            create(client, token, out).await
+        }
+        TokenCommand::Keep { name, expires_at } => {
+            let done = format!("token {name} is kept");
+            let request = v1::KeepTokenRequest { name, expires_at, request_id: client.request_id.clone() };
+            Ok(Output::changed(&done, client.changed(client.tokens().keep_token(request).await)?.result))
         }
         TokenCommand::List => {
             let answer = client.tokens().list_tokens(v1::ListTokensRequest {}).await?.into_inner();

@@ -106,6 +106,9 @@ pub enum UserCommand {
         /// Fails unless the record still has this revision.
         #[arg(long)]
         expected_revision: Option<u64>,
+        /// Deletes the user even if its directory would create it again at its next login.
+        #[arg(long)]
+        may_return: bool,
         /// Shows the values that would change, the sessions that would end and the warnings. Changes nothing.
         #[arg(long)]
         dry_run: bool,
@@ -248,8 +251,9 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
             let request = v1::TakeOverUserRequest { username, request_id: client.request_id.clone() };
             Ok(Output::changed(&done, client.changed(client.users().take_over_user(request).await)?.result))
         }
-        UserCommand::Remove { username, expected_revision, dry_run } => {
-            let request = v1::DeleteUserRequest { username, expected_revision, request_id: client.request_id.clone() };
+        UserCommand::Remove { username, expected_revision, may_return, dry_run } => {
+            let request_id = client.request_id.clone();
+            let request = v1::DeleteUserRequest { username, expected_revision, request_id, may_return };
             if dry_run {
                 return preview::output(client.previews().delete_user(request).await, false);
             }

@@ -19,6 +19,8 @@ const SIGNED_ON: &str = "-signed-on";
 /// The time that a person has to log in at the identity provider.
 const ATTEMPT_SECONDS: u64 = 600;
 const SIGNED_ON_SECONDS: u64 = 7 * 24 * 3_600;
+/// Some providers remember a person for months.
+const LOGGED_OUT_SECONDS: u64 = 365 * 24 * 3_600;
 const THEME_SECONDS: u64 = 365 * 24 * 3_600;
 const NOTICE_SECONDS: u64 = 60;
 /// The longest notice. Browsers drop a cookie of more than 4,096 bytes.
@@ -63,7 +65,16 @@ impl Cookies {
 
     /// Returns whether the browser's last login was a sign-on, which the person has not logged out of.
     pub fn has_signed_on(&self) -> bool {
-        !self.get(SIGNED_ON).is_empty()
+        self.get(SIGNED_ON) == "yes"
+    }
+
+    /// Returns whether somebody has logged out since the browser's last sign-on.
+    pub fn has_logged_out(&self) -> bool {
+        self.get(SIGNED_ON) == "out"
+    }
+
+    pub fn mark_logout(&self) -> SetCookie {
+        self.set(SIGNED_ON, "out", LOGGED_OUT_SECONDS)
     }
 
     pub fn mark_sign_on(&self) -> SetCookie {

@@ -8,9 +8,8 @@
 //! `test_a_key_of_an_unknown_type_does_not_end_the_login`.
 //!
 //! The other edits can go once `server::Handler` has a callback with the user and the reason for each such key, and for
-//! an expired certificate. `node/ssh/src/handler.rs` does not compile without that callback. No test shows that russh
-//! calls it: `test_a_certificate_must_meet_all_its_terms` in `jepsen/logins/test_login_certificates.py` seeks words
-//! that the refusal of the bare key has too. First make that test seek "the certificate is expired".
+//! an expired certificate. `node/ssh/src/handler.rs` does not compile without that callback. Test in
+//! `jepsen/logins/test_login_certificates.py`: `test_a_certificate_must_meet_all_its_terms`.
 
 use crate::Edit;
 

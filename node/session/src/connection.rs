@@ -14,6 +14,7 @@ use std::time::Duration;
 use flotilla_cluster::login_monitor::{FTP_CLIENT, HTTP_CLIENT};
 pub use flotilla_model::Protocol;
 use flotilla_model::{Link, SecretDigest, StoredProtocol};
+pub use login_progress::PasswordVersion;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 

@@ -5,6 +5,7 @@
 
 mod attempt;
 mod claims;
+mod id_token;
 mod provider;
 mod refusal;
 mod settings;

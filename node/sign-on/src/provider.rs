@@ -1,25 +1,25 @@
 //! Speaks OpenID Connect with one provider: discovery, the code flow with PKCE, and UserInfo.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use base64::prelude::*;
+use http::{Request, StatusCode, header};
 use openidconnect::core::{
-    CoreAuthPrompt, CoreAuthenticationFlow, CoreClient, CoreClientAuthMethod, CoreErrorResponseType, CoreGenderClaim,
-    CoreIdToken, CoreJwsSigningAlgorithm, CoreProviderMetadata, CoreTokenResponse,
+    CoreAuthPrompt, CoreAuthenticationFlow, CoreClient, CoreClientAuthMethod, CoreJsonWebKeySet, CoreProviderMetadata,
 };
+use openidconnect::url::form_urlencoded;
 use openidconnect::{
-    AdditionalClaims, AuthType, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointMaybeSet, EndpointNotSet,
-    EndpointSet, IssuerUrl, Nonce, OAuth2TokenResponse, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl,
-    RequestTokenError, Scope, SubjectIdentifier, TokenResponse, UserInfoClaims,
+    AsyncHttpClient, ClientId, CsrfToken, HttpResponse, IssuerUrl, JsonWebKeySetUrl, Nonce, PkceCodeChallenge,
+    PkceCodeVerifier, RedirectUrl, Scope,
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Map, Value};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::attempt::Attempt;
-use crate::claims::Claims;
+use crate::id_token::{self, ALGORITHMS, Expected};
 use crate::refusal::{Cause, Refusal, described};
 use crate::settings::Settings;
 use crate::transport::{BoundedClient, Transport};
@@ -27,22 +27,27 @@ use crate::transport::{BoundedClient, Transport};
 const METADATA_LIFETIME: Duration = Duration::from_secs(60);
 /// How long a failed discovery is reused, so that visitors do not flood a provider that is down.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// RS256, PS256 and ES256. With a symmetric algorithm, the client's secret could sign a token.
-const ALGORITHMS: [CoreJwsSigningAlgorithm; 3] = [
-    CoreJwsSigningAlgorithm::RsaSsaPkcs1V15Sha256,
-    CoreJwsSigningAlgorithm::RsaSsaPssSha256,
-    CoreJwsSigningAlgorithm::EcdsaP256Sha256,
-];
+const GOOGLE: &str = "https://accounts.google.com";
+/// How the addresses of Entra's keys end.
+const ENTRA_KEYS: [&str; 2] = ["/discovery/keys", "/discovery/v2.0/keys"];
 
-type Client =
-    CoreClient<EndpointSet, EndpointNotSet, EndpointNotSet, EndpointNotSet, EndpointMaybeSet, EndpointMaybeSet>;
 type Discovery = Result<Arc<CoreProviderMetadata>, Refusal>;
 
-/// The claims of UserInfo that the standard does not name.
-#[derive(Debug, Serialize, Deserialize)]
-struct OtherClaims(Map<String, Value>);
+/// The two fields of the token endpoint's answer that a login uses. Providers give the others many types.
+#[derive(Deserialize)]
+struct Tokens {
+    id_token: String,
+    #[serde(default)]
+    access_token: String,
+}
 
-impl AdditionalClaims for OtherClaims {}
+/// A person whose ID token has passed all checks.
+pub(crate) struct Identified {
+    pub subject: String,
+    pub claims: Map<String, Value>,
+    /// Serves one call of UserInfo, and is dropped with the request.
+    pub access_token: String,
+}
 
 pub(crate) struct Provider {
     pub settings: Settings,
@@ -63,7 +68,10 @@ impl Provider {
 
     /// Returns the address at which the person logs in.
     pub async fn authorization_url(&self, attempt: &Attempt, asks_again: bool) -> Result<String, Refusal> {
-        let client = self.client(&*self.metadata(METADATA_LIFETIME).await?, None);
+        let metadata = CoreProviderMetadata::clone(&*self.metadata(METADATA_LIFETIME).await?);
+        let client = CoreClient::from_provider_metadata(metadata, ClientId::new(self.settings.client_id.clone()), None);
+        let client = client.set_redirect_uri(self.callback.clone());
+
         let state = CsrfToken::new(attempt.state.clone());
         let nonce = Nonce::new(attempt.nonce.clone());
         let challenge = PkceCodeChallenge::from_code_verifier_sha256(&PkceCodeVerifier::new(attempt.verifier.clone()));
@@ -71,8 +79,7 @@ impl Provider {
 
         let mut request = client.authorize_url(CoreAuthenticationFlow::AuthorizationCode, || state, || nonce);
         if asks_again {
-            // Every provider must support `login`, and some refuse `select_account`.
-            request = request.add_prompt(CoreAuthPrompt::Login);
+            request = request.add_prompt(prompt_of(&self.settings.issuer));
         }
 
         let (url, ..) = request.add_scopes(scopes).set_pkce_challenge(challenge).url();
@@ -80,24 +87,45 @@ impl Provider {
         Ok(url.into())
     }
 
-    /// Exchanges a code for the person's subject and claims. The provider's tokens are dropped.
-    pub async fn identify(&self, attempt: &Attempt, code: &str) -> Result<(String, Claims), Refusal> {
+    /// Exchanges a code for the person's subject and claims.
+    pub async fn identify(&self, attempt: &Attempt, code: &str) -> Result<Identified, Refusal> {
         let metadata = self.metadata(METADATA_LIFETIME).await?;
-        let tokens = self.redeem(&metadata, attempt, code).await?;
-        let id_token = tokens.id_token().ok_or_else(|| Cause::NoAnswer.because("the answer has no ID token"))?;
+        let Tokens { id_token, access_token } = self.redeem(&metadata, attempt, code).await?;
 
-        let subject = match self.verify(&metadata, id_token, attempt) {
-            Ok(subject) => subject,
-            // The provider may have changed its key since the last discovery.
-            Err(_) => self.verify(&*self.metadata(Duration::ZERO).await?, id_token, attempt)?,
+        let expected = Expected {
+            issuer: &self.settings.issuer,
+            client_id: &self.settings.client_id,
+            nonce: &attempt.nonce,
+            unix_seconds: UNIX_EPOCH.elapsed().unwrap_or(Duration::MAX).as_secs_f64(),
         };
-
-        let mut claims = Claims::default();
-        claims.add(payload_of(id_token).ok_or_else(|| Cause::NoAnswer.because("the ID token cannot be read"))?);
-        if self.settings.needed_claims().any(|name| claims.get(name).is_none()) {
-            claims.add(self.user_info(&metadata, &tokens, &subject).await?);
+        let mut verified = id_token::verify(&id_token, metadata.jwks(), &expected);
+        if verified.is_err() {
+            // The provider may have changed its key since the last discovery.
+            verified = id_token::verify(&id_token, self.metadata(Duration::ZERO).await?.jwks(), &expected);
         }
-        Ok((subject.into(), claims))
+
+        let (subject, claims) =
+            verified.map_err(|why| Cause::NoAnswer.because(format_args!("the ID token is refused: {why}")))?;
+        Ok(Identified { subject, claims, access_token })
+    }
+
+    /// Returns no claims if the provider has no such endpoint. An answer about another subject fails.
+    pub async fn user_info(&self, subject: &str, access_token: &str) -> Result<Map<String, Value>, Refusal> {
+        let metadata = self.metadata(METADATA_LIFETIME).await?;
+        let Some(url) = metadata.userinfo_endpoint() else { return Ok(Map::new()) };
+
+        let request = Request::get(url.as_str()).header(header::AUTHORIZATION, format!("Bearer {access_token}"));
+        let answer = self.send("UserInfo", request, Vec::new()).await?;
+        if answer.status() != StatusCode::OK {
+            return Err(Cause::NoAnswer.because(format_args!("UserInfo has answered {}", answer.status())));
+        }
+
+        let claims: Map<String, Value> =
+            serde_json::from_slice(answer.body()).map_err(|error| failed("UserInfo", &error))?;
+        if claims.get("sub").and_then(Value::as_str) != Some(subject) {
+            return Err(Cause::NoAnswer.because("UserInfo has answered about another sub"));
+        }
+        Ok(claims)
     }
 
     /// Tries all that needs no person. A provider refuses a wrong secret differently from an unknown code.
@@ -109,7 +137,7 @@ impl Provider {
         let has_algorithm =
             ALGORITHMS.iter().any(|ours| metadata.id_token_signing_alg_values_supported().contains(ours));
         if !has_algorithm || metadata.jwks().keys().is_empty() {
-            return Err(Cause::NoAnswer.because("the provider has no signing key for RS256, PS256 or ES256"));
+            return Err(Cause::NoAnswer.because("the provider has no signing key for RSA, ES256, ES384 or EdDSA"));
         }
 
         match self.redeem(&metadata, &attempt, &attempt.state).await {
@@ -119,14 +147,14 @@ impl Provider {
         }
     }
 
-    async fn secret(&self) -> Result<ClientSecret, Refusal> {
+    async fn secret(&self) -> Result<String, Refusal> {
         let file = self.settings.client_secret_file.clone();
         let read =
             tokio::task::spawn_blocking(move || flotilla_auth::secret_file::read("client_secret_file", &file)).await;
 
         let secret = read.map_err(|error| Cause::NoAnswer.because(error))?;
         let secret = secret.map_err(|error| Cause::NoAnswer.because(format_args!("{error:#}")))?;
-        Ok(ClientSecret::new(secret.trim().to_owned()))
+        Ok(secret.trim().to_owned())
     }
 
     /// Returns the provider's addresses and keys, as they were at most `max_age` ago.
@@ -141,88 +169,102 @@ impl Provider {
             return discovery.clone();
         }
 
-        let found = CoreProviderMetadata::discover_async(self.issuer.clone(), &self.http).await;
-        let discovery = found.map(Arc::new).map_err(|error| failed("discovery", &error));
+        let discovery = self.discover().await;
         *latest = Some((Instant::now(), discovery.clone()));
         discovery
     }
 
-    fn client(&self, metadata: &CoreProviderMetadata, secret: Option<ClientSecret>) -> Client {
+    async fn discover(&self) -> Discovery {
+        let found = CoreProviderMetadata::discover_async(self.issuer.clone(), &self.http).await;
+        let metadata = found.map_err(|error| failed("discovery", &error))?;
+
+        let mut url = metadata.jwks_uri().url().clone();
+        if url.query().is_some() || !ENTRA_KEYS.iter().any(|end| url.path().ends_with(end)) {
+            return Ok(Arc::new(metadata));
+        }
+
+        // Entra shows an application's own signing key only to those who name that application.
+        url.query_pairs_mut().append_pair("appid", &self.settings.client_id);
+        let own = CoreJsonWebKeySet::fetch_async(&JsonWebKeySetUrl::from_url(url), &self.http).await;
+        let own = own.map(|own| own.keys().clone()).unwrap_or_default();
+
+        let keys = CoreJsonWebKeySet::new([own, metadata.jwks().keys().clone()].concat());
+        Ok(Arc::new(metadata.set_jwks(keys)))
+    }
+
+    /// Asks the token endpoint (RFC 6749, 4.1.3).
+    async fn redeem(&self, metadata: &CoreProviderMetadata, attempt: &Attempt, code: &str) -> Result<Tokens, Refusal> {
+        const STEP: &str = "the request for a token";
+        let url =
+            metadata.token_endpoint().ok_or_else(|| Cause::NoAnswer.because("discovery names no token endpoint"))?;
+        let mut request = Request::post(url.as_str()).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+
+        let secret = self.secret().await?;
+        let mut fields = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("code_verifier", &attempt.verifier),
+            ("redirect_uri", &self.callback),
+        ];
+
         let methods = metadata.token_endpoint_auth_methods_supported();
-        let takes_basic = methods.is_none_or(|methods| methods.contains(&CoreClientAuthMethod::ClientSecretBasic));
-
-        CoreClient::from_provider_metadata(metadata.clone(), ClientId::new(self.settings.client_id.clone()), secret)
-            .set_redirect_uri(self.callback.clone())
-            .set_auth_type(if takes_basic { AuthType::BasicAuth } else { AuthType::RequestBody })
-    }
-
-    async fn redeem(
-        &self,
-        metadata: &CoreProviderMetadata,
-        attempt: &Attempt,
-        code: &str,
-    ) -> Result<CoreTokenResponse, Refusal> {
-        let client = self.client(metadata, Some(self.secret().await?));
-        let request = client.exchange_code(AuthorizationCode::new(code.to_owned()));
-        let request = request.map_err(|error| failed("discovery", &error))?;
-        let request = request.set_pkce_verifier(PkceCodeVerifier::new(attempt.verifier.clone()));
-
-        request.request_async(&self.http).await.map_err(|error| match &error {
-            RequestTokenError::ServerResponse(answer) if *answer.error() == CoreErrorResponseType::InvalidGrant => {
-                Cause::WrongCode.because(format_args!("the provider refuses the code: {answer}"))
-            }
-            RequestTokenError::ServerResponse(answer) => Cause::NoAnswer
-                .because(format_args!("the provider refuses this client, so check client_id and its secret: {answer}")),
-            _ => failed("the request for a token", &error),
-        })
-    }
-
-    /// Checks the signature, the issuer, the audience, the expiry and the nonce (OpenID Connect Core, 3.1.3.7).
-    fn verify(
-        &self,
-        metadata: &CoreProviderMetadata,
-        token: &CoreIdToken,
-        attempt: &Attempt,
-    ) -> Result<SubjectIdentifier, Refusal> {
-        let client = self.client(metadata, None);
-        let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS).set_other_audience_verifier_fn(|_| true);
-        let claims = token.claims(&verifier, &Nonce::new(attempt.nonce.clone()));
-        let claims = claims.map_err(|error| failed("the check of the ID token", &error))?;
-
-        // The library leaves these checks to its caller. Some providers name all clients of a project as audiences.
-        if claims.authorized_party().is_some_and(|party| **party != self.settings.client_id) {
-            return Err(Cause::NoAnswer.because("the ID token was issued to another client (azp)"));
+        if methods.is_none_or(|methods| methods.contains(&CoreClientAuthMethod::ClientSecretBasic)) {
+            request = request.header(header::AUTHORIZATION, basic_login(&self.settings.client_id, &secret));
+        } else {
+            fields.extend([("client_id", self.settings.client_id.as_str()), ("client_secret", &secret)]);
         }
-        if claims.audiences().len() > 1 && claims.authorized_party().is_none() {
-            return Err(Cause::NoAnswer.because("the ID token has several audiences, and no azp"));
+
+        let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+        let answer = self.send(STEP, request, form.into_bytes()).await?;
+        if answer.status() != StatusCode::OK {
+            return Err(refusal_of_code(&answer));
         }
-        Ok(claims.subject().clone())
+        serde_json::from_slice(answer.body()).map_err(|error| failed(STEP, &error))
     }
 
-    /// Returns no claims if the provider has no such endpoint. An answer about another subject fails.
-    async fn user_info(
-        &self,
-        metadata: &CoreProviderMetadata,
-        tokens: &CoreTokenResponse,
-        subject: &SubjectIdentifier,
-    ) -> Result<Map<String, Value>, Refusal> {
-        let client = self.client(metadata, None);
-        let Ok(request) = client.user_info(tokens.access_token().clone(), Some(subject.clone())) else {
-            return Ok(Map::new());
-        };
-
-        let answer = request.request_async(&self.http).await;
-        let info: UserInfoClaims<OtherClaims, CoreGenderClaim> = answer.map_err(|error| failed("UserInfo", &error))?;
-        serde_json::to_value(info).and_then(serde_json::from_value).map_err(|error| failed("UserInfo", &error))
+    async fn send(&self, step: &str, head: http::request::Builder, body: Vec<u8>) -> Result<HttpResponse, Refusal> {
+        let request = head.header(header::ACCEPT, "application/json").body(body);
+        let request = request.map_err(|error| failed(step, &error))?;
+        self.http.call(request).await.map_err(|error| failed(step, &error))
     }
 }
 
-/// Returns all claims of a verified token. The library keeps only those of the standard.
-fn payload_of(token: &CoreIdToken) -> Option<Map<String, Value>> {
-    let payload = BASE64_URL_SAFE_NO_PAD.decode(token.to_string().split('.').nth(1)?.trim_end_matches('=')).ok()?;
-    serde_json::from_slice(&payload).ok()
+/// Returns the prompt that makes a provider ask who the person is. Google lacks `login`, and some others refuse
+/// `select_account`.
+fn prompt_of(issuer: &str) -> CoreAuthPrompt {
+    if issuer == GOOGLE { CoreAuthPrompt::SelectAccount } else { CoreAuthPrompt::Login }
+}
+
+/// RFC 6749, 2.3.1 encodes both parts as in a form.
+fn basic_login(client_id: &str, secret: &str) -> String {
+    let parts = [client_id, secret].map(|part| String::from_iter(form_urlencoded::byte_serialize(part.as_bytes())));
+    format!("Basic {}", BASE64_STANDARD.encode(parts.join(":")))
+}
+
+fn refusal_of_code(answer: &HttpResponse) -> Refusal {
+    let body: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
+    let description = body["error_description"].as_str().unwrap_or_default();
+
+    match body["error"].as_str() {
+        Some("invalid_grant") => Cause::WrongCode.because(format_args!("the provider refuses the code: {description}")),
+        Some(error) => Cause::NoAnswer.because(format_args!(
+            "the provider refuses this client, so check client_id and its secret: {error} {description}"
+        )),
+        None => Cause::NoAnswer.because(format_args!("the request for a token has failed: {}", answer.status())),
+    }
 }
 
 fn failed(step: &str, error: &dyn std::error::Error) -> Refusal {
     Cause::NoAnswer.because(format_args!("{step} has failed: {}", described(error)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_google_is_asked_to_offer_its_accounts() {
+        assert_eq!(prompt_of("https://accounts.google.com").as_ref(), "select_account");
+        assert_eq!(prompt_of("https://id.example.com").as_ref(), "login");
+    }
 }

@@ -58,14 +58,6 @@ fn default_login_seconds() -> u32 {
     3_600
 }
 
-impl Settings {
-    /// Returns the names of all claims that a login reads.
-    pub(crate) fn needed_claims(&self) -> impl Iterator<Item = &str> {
-        let of_admins = self.admins.iter().map(|rule| &rule.claim);
-        [&self.name_claim].into_iter().chain(self.require.keys()).chain(of_admins).map(String::as_str)
-    }
-}
-
 /// Returns whether nobody on the network can read or change what is sent to this URL.
 pub fn is_secure_url(text: &str) -> bool {
     let Ok(url) = Url::parse(text) else { return false };

@@ -10,7 +10,7 @@ use maud::{Html, html};
 
 use crate::attempt::Attempt;
 use crate::claims::{Claims, text_of};
-use crate::provider::Provider;
+use crate::provider::{Identified, Provider};
 use crate::refusal::{Cause, Refusal};
 use crate::settings::Settings;
 use crate::transport::Transport;
@@ -85,7 +85,10 @@ impl SignOn {
     /// Sends the browser to the provider.
     pub async fn begin(&self, cookies: &Cookies, next: &str, query: &Fields) -> Result<Response, Refusal> {
         let attempt = Attempt::new(next);
-        let url = self.provider.authorization_url(&attempt, query.has(OTHER_ACCOUNT)).await?;
+
+        // The provider still knows the person who has logged out, and would let the next one in unasked.
+        let asks_again = query.has(OTHER_ACCOUNT) || cookies.has_logged_out();
+        let url = self.provider.authorization_url(&attempt, asks_again).await?;
         Ok((cookies.set_sign_on_attempt(&attempt.encode()), Redirect::to(&url)).into_response())
     }
 
@@ -101,14 +104,47 @@ impl SignOn {
             return Err(Cause::Denied.because(format_args!("the identity provider says \"{}\"", said.trim())));
         }
 
-        let (subject, claims) = self.provider.identify(attempt, query.get("code")).await?;
+        let identified = self.provider.identify(attempt, query.get("code")).await?;
+        let subject = identified.subject.clone();
         Person::check_subject(&subject).map_err(|why| Cause::NoAnswer.because(format_args!("the claim sub: {why}")))?;
+        let claims = self.deciding_claims(identified).await?;
 
         let name = claims.get(&settings.name_claim).and_then(text_of).unwrap_or_default();
         let identity = Identity { issuer: settings.issuer.clone(), subject };
-        let signed_on = SignedOn { person: Person { name, identity }, claims };
+        let signed_on = SignedOn { person: Person { name, identity, admin: None }, claims };
         self.check_claims(&signed_on).map_err(|why| signed_on.refuse(why))?;
         Ok(signed_on)
+    }
+
+    /// Adds the claims of UserInfo, but only if those of the ID token leave the login undecided. AD FS refuses that call.
+    async fn deciding_claims(&self, identified: Identified) -> Result<Claims, Refusal> {
+        let Identified { subject, claims: of_token, access_token } = identified;
+        let mut claims = Claims::default();
+        claims.add(of_token);
+        let Some(missing) = self.missing_claim(&claims) else { return Ok(claims) };
+
+        match self.provider.user_info(&subject, &access_token).await {
+            Ok(more) => {
+                claims.add(more);
+                Ok(claims)
+            }
+            Err(failure) => {
+                // The person sees the refusal, and the failure may name internal hosts.
+                tracing::warn!(sender = "sign_on", subject, error = failure.reason, "UserInfo has failed");
+                let reason = format!("for the sub {subject}, {}, and UserInfo has failed", claims.lack_of(missing));
+                Err(Refusal { subject, claims: claims.names(), ..Cause::Denied.because(reason) })
+            }
+        }
+    }
+
+    /// Returns a claim without which the login cannot be decided.
+    fn missing_claim(&self, claims: &Claims) -> Option<&str> {
+        let Settings { name_claim, require, admins, .. } = &self.provider.settings;
+
+        // Only the lines before the first match count. One of them might give the person fewer rights.
+        let earlier = admins.iter().take_while(|rule| !self.holds(claims, &rule.claim, &rule.value));
+        let needed = [name_claim].into_iter().chain(require.keys()).chain(earlier.map(|rule| &rule.claim));
+        needed.map(String::as_str).find(|name| claims.get(name).is_none())
     }
 
     fn check_claims(&self, SignedOn { person, claims }: &SignedOn) -> Result<(), String> {
@@ -132,7 +168,7 @@ impl SignOn {
         }
 
         // The operator needs the subject for a line that admits this person alone.
-        let Person { name, identity } = &signed_on.person;
+        let Person { name, identity, .. } = &signed_on.person;
         let mut reasons = vec![format!("no admin is set for {name}, whose sub is {}", identity.subject)];
         for rule in rules {
             let lack = signed_on.claims.lack_of(&rule.claim);

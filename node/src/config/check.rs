@@ -38,6 +38,7 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     }
     storages(config, &mut found);
     super::directory::check(config, &mut found);
+    super::refusals::check(config, &mut found);
     super::notifier::check(config, &mut found);
     address_ranges(config, &mut found);
     sftp(config, &mut found);
@@ -253,6 +254,10 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
     if config.portal.as_ref().is_some_and(|portal| cover_all_addresses(&portal.trusted_proxies)) {
         let what = "every address is trusted as a proxy: any client can forge its source address";
         found.note("portal.trusted_proxies", what, "list only the proxies");
+    }
+    if cover_all_addresses(&config.admin.trusted_proxies) {
+        let what = "every address is trusted as a proxy: any client can forge its source address";
+        found.note("admin.trusted_proxies", what, "list only the proxies");
     }
     if cover_all_addresses(&config.sftp.penalties.exempt) {
         let what = "every address is exempt: password guessing is not slowed down";

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use flotilla_cli::Output;
 
 use super::problem::Problems;
-use super::{Config, ConfigArgs, LoadedConfig, check, preflight, service_user, show};
+use super::{Config, ConfigArgs, LoadedConfig, check, preflight, refusals, service_user, show};
 
 #[derive(Subcommand)]
 pub enum ConfigCommand {
@@ -54,6 +54,9 @@ fn check(arguments: &ConfigArgs, reload: bool) -> Result<()> {
         }
         let doubts = check::warnings(&config, &layers).into_iter().chain(preflight::expiry_warnings(&config, &layers));
         doubts.for_each(|doubt| eprintln!("warning: {doubt}"));
+        if !reload {
+            refusals::notes(&config, &layers).iter().for_each(|note| eprintln!("note: {note}"));
+        }
         Ok(())
     })?
 }

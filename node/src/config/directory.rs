@@ -35,9 +35,12 @@ pub struct DirectorySection {
     /// The only kind of credential that an `external-auth` hook is asked about. The other kind is checked against the
     /// stored user. With `publickey`, the answer's `password` is stored.
     pub scope: Option<Scope>,
-    /// Also asks an `external-auth` hook about a valid certificate. The hook gets it as the public key, as in SFTPGo.
+    /// Takes only `true`. An `external-auth` hook that checks keys always gets a valid certificate as the public key.
+    pub checks_certificates: Option<bool>,
+    /// Lets an `external-auth` program accept a known user's password by printing nothing, as in SFTPGo. Any password
+    /// then logs in whenever the program fails in silence.
     #[serde(default)]
-    pub checks_certificates: bool,
+    pub empty_answer_accepts: bool,
     /// Lets an `ldap` directory only check the users that name it. It then takes no `home_below`, `after_import`,
     /// `groups`, `allowed_…`, `ldap.key_attribute` or `ldap.require_group`.
     #[serde(default)]
@@ -139,11 +142,12 @@ pub struct LdapSection {
     pub username_attribute: String,
     /// The attribute with the user's public keys, such as `sshPublicKey`.
     pub key_attribute: Option<String>,
-    /// The attribute that identifies an entry after a rename, such as `nsUniqueId`. Default: `entryUUID` or
-    /// `objectGUID`. After you change it, run `flotilla directory link` for each user.
+    /// The attribute that identifies an entry after a rename, such as `ipaUniqueID`. Default: `entryUUID`,
+    /// `objectGUID` or `nsUniqueId`. After you change it, run `flotilla directory link` for each user.
     pub id_attribute: Option<String>,
-    /// Refuses a user whom no `member_of` of the directory's `groups` matches.
-    pub require_group: bool,
+    /// Refuses a user whom no `member_of` matches, even if one of the directory's `groups` is for all users. A user who
+    /// would join no group is always refused.
+    pub require_group: Option<bool>,
 }
 
 impl Default for LdapSection {
@@ -211,14 +215,27 @@ impl DirectorySection {
         url_with(&self.hook, ["http", "https"])
     }
 
+    /// Returns whether the section has groups, and gives none of them to all users.
+    pub fn has_only_mapped_groups(&self) -> bool {
+        !self.groups.is_empty() && self.groups.iter().all(|group| group.member_of.is_some())
+    }
+
+    pub(super) fn has_hook_for_keys(&self) -> bool {
+        self.kind == DirectoryKind::ExternalAuth && self.scope != Some(Scope::Password)
+    }
+
+    pub(super) fn has_program_for_passwords(&self) -> bool {
+        self.kind == DirectoryKind::ExternalAuth && self.scope != Some(Scope::PublicKey) && self.url().is_none()
+    }
+
     fn requirements(&self) -> Vec<Requirement> {
         use DirectoryKind::{ExternalAuth, Ldap, PreLogin, Tahoe};
         let (kind, is_hook) = (self.kind, matches!(self.kind, ExternalAuth | PreLogin));
         let has_hook = self.url().is_some() || (is_hook && self.hook.starts_with('/'));
         let has_gateway = url_with(&self.gateway, ["http", "https"]).is_some();
-        let requires_group = self.ldap.as_ref().is_some_and(|ldap| ldap.require_group);
+        let requires_group = self.ldap.as_ref().is_some_and(|ldap| ldap.require_group == Some(true));
         let uses_member_of = self.groups.iter().any(|group| group.member_of.is_some());
-        let checks_keys = kind == ExternalAuth && self.scope != Some(Scope::Password);
+        let checks_keys = self.has_hook_for_keys();
         let is_interval = self.recheck_seconds.is_none_or(|seconds| (1..=86_400).contains(&seconds));
         let is_source = self.after_import.as_deref().is_none_or(|name| flotilla_auth::name::record_name(name).is_ok());
         vec![
@@ -227,7 +244,16 @@ impl DirectorySection {
             ("ldap", self.ldap.is_some() == (kind == Ldap), "give it for the kind ldap, and for no other"),
             ("gateway", has_gateway == (kind == Tahoe), "give a URL for the kind tahoe, and for no other"),
             ("scope", self.scope.is_none() || kind == ExternalAuth, "only external-auth takes it"),
-            ("checks_certificates", !self.checks_certificates || checks_keys, "only external-auth for keys takes it"),
+            (
+                "checks_certificates",
+                self.checks_certificates != Some(true) || checks_keys,
+                "only external-auth for keys takes it",
+            ),
+            (
+                "empty_answer_accepts",
+                !self.empty_answer_accepts || self.has_program_for_passwords(),
+                "only an external-auth program for passwords takes it",
+            ),
             ("new_users_only", !self.new_users_only || kind == PreLogin, "only pre-login takes it"),
             ("groups", self.groups.is_empty() || !is_hook, "a hook names the groups itself: see allowed_groups"),
             ("groups", !uses_member_of || kind == Ldap, "only ldap takes member_of"),
@@ -261,7 +287,11 @@ impl DirectorySection {
             ("allowed_roles", self.allowed_roles.is_empty(), NO_RIGHTS),
             ("allowed_stores", self.allowed_stores.is_empty(), NO_RIGHTS),
             ("ldap.key_attribute", ldap.key_attribute.is_none(), NO_RIGHTS),
-            ("ldap.require_group", !ldap.require_group, "with credentials_only, let ldap.filter demand the group"),
+            (
+                "ldap.require_group",
+                ldap.require_group != Some(true),
+                "with credentials_only, let ldap.filter demand the group",
+            ),
         ]
     }
 }

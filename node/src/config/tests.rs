@@ -2,6 +2,7 @@
 
 mod ftp;
 mod reference;
+mod refusals;
 mod sign_on;
 
 use std::time::Duration;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use aws_lc_rs::hmac;
 use flotilla_model::User;
+use flotilla_session::connection::PasswordVersion;
 use flotilla_session::credentials::directory::Question;
 use parking_lot::Mutex;
 
@@ -15,27 +16,39 @@ const MAX_ENTRIES: usize = 10_000;
 
 pub struct AcceptedLogins {
     key: hmac::Key,
-    since: Mutex<HashMap<Vec<u8>, Instant>>,
+    logins: Mutex<HashMap<Vec<u8>, Accepted>>,
+}
+
+#[derive(Clone, Copy)]
+struct Accepted {
+    since: Instant,
+    password_version: Option<PasswordVersion>,
 }
 
 impl AcceptedLogins {
     pub fn new() -> Self {
-        AcceptedLogins { key: hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>()), since: Mutex::default() }
+        AcceptedLogins { key: hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>()), logins: Mutex::default() }
     }
 
     pub fn find(&self, question: &Question<'_>) -> Option<Arc<User>> {
         let user = question.user?;
-        let age = self.since.lock().get(&self.digest(question, user))?.elapsed();
-        (age < Duration::from_secs(user.rules.external_auth_cache_seconds.into())).then(|| Arc::clone(user))
+        let accepted = *self.logins.lock().get(&self.digest(question, user))?;
+        if accepted.since.elapsed() >= Duration::from_secs(user.rules.external_auth_cache_seconds.into()) {
+            return None;
+        }
+
+        *question.password_version.lock() = accepted.password_version;
+        Some(Arc::clone(user))
     }
 
     pub fn insert(&self, question: &Question<'_>, user: &User) {
         if user.rules.external_auth_cache_seconds > 0 {
-            let mut since = self.since.lock();
-            if since.len() >= MAX_ENTRIES {
-                since.clear();
+            let accepted = Accepted { since: Instant::now(), password_version: *question.password_version.lock() };
+            let mut logins = self.logins.lock();
+            if logins.len() >= MAX_ENTRIES {
+                logins.clear();
             }
-            since.insert(self.digest(question, user), Instant::now());
+            logins.insert(self.digest(question, user), accepted);
         }
     }
 

@@ -1,10 +1,9 @@
 //! SFTPGo's `external_auth_hook`. It gets the credential, and answers with the whole user or with nothing.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_api::sources::directories::Answer;
-use flotilla_session::Credential;
 use flotilla_session::credentials::directory::Question;
 use serde_json::{Map, Value, json};
 
@@ -15,7 +14,7 @@ use crate::config::directory::Scope;
 pub struct ExternalAuth {
     pub hook: Hook,
     pub scope: Option<Scope>,
-    pub checks_certificates: bool,
+    pub empty_answer_accepts: bool,
 }
 
 #[async_trait]
@@ -25,16 +24,10 @@ impl Source for ExternalAuth {
     }
 
     fn takes(&self, question: &Question<'_>) -> bool {
-        // The offer may be a certificate's, whose bare key the hook does not know. The signed request follows.
-        let awaits_signature = matches!(question.credential, Credential::PublicKeyOffer(_))
-            && question.is_verified
-            && question.user.is_some_and(|user| user.rules.allow_certificates);
-
         // A hook's consent must not stand in for the authority's signature, so it gets only valid certificates.
-        let has_certificate = certificate(question).is_some() && question.is_verified;
-        (has_certificate && self.checks_certificates)
-            || (is_password(question) && self.scope != Some(Scope::PublicKey))
-            || (public_key(question).is_some() && !awaits_signature && self.scope != Some(Scope::Password))
+        let has_key = public_key(question).is_some() || (certificate(question).is_some() && question.is_verified);
+        (is_password(question) && self.scope != Some(Scope::PublicKey))
+            || (has_key && self.scope != Some(Scope::Password))
     }
 
     fn replaces_passwords(&self) -> bool {
@@ -59,8 +52,16 @@ impl Source for ExternalAuth {
             (None, Some(user)) if user.username.as_str() != question.username => {
                 self.ask(&Question { username: user.username.as_str(), ..*question }, stored).await
             }
-            // An empty answer accepts a password. It leaves a key to be compared with the stored keys.
+            // An empty answer leaves a key to be compared with the stored keys.
             (None, Some(_)) => {
+                // A script that prints what `curl -s` returns is silent while its service is down. A URL's status 200
+                // is a stated yes.
+                let accepts_passwords = self.empty_answer_accepts || matches!(self.hook, Hook::Url(_));
+                ensure!(
+                    accepts_passwords || !is_password(question),
+                    "the program's answer to a password is empty: let it print the user, or set empty_answer_accepts"
+                );
+
                 let answer = of_hook(question.username, json!({}))?;
                 Ok(Answer { is_vouched: is_password(question), checks_keys, ..answer }.into())
             }

@@ -4,6 +4,7 @@ mod dn;
 mod expiry;
 mod filter;
 mod groups;
+mod lock;
 mod replicas;
 
 use std::panic::AssertUnwindSafe;
@@ -24,14 +25,14 @@ use tokio::task::JoinSet;
 use self::groups::Memberships;
 use self::replicas::Replicas;
 use super::source::{
-    MAX_ANSWER_BYTES, Outage, REFUSED, Reply, Source, UNKNOWN, is_password, of_server, password, public_key,
-    with_groups,
+    MAX_ANSWER_BYTES, Outage, REFUSED, Reply, Source, UNKNOWN, certificate, is_password, of_server, password,
+    public_key, with_groups,
 };
 use crate::config::directory::{DirectorySection, GroupMapping, LdapSection};
 use flotilla_auth::secret_file;
 
-/// The ids of RFC 4530 and of Active Directory.
-const ID_ATTRIBUTES: [&str; 2] = ["entryUUID", "objectGUID"];
+/// The ids of RFC 4530, of Active Directory and of 389 Directory Server.
+const ID_ATTRIBUTES: [&str; 3] = ["entryUUID", "objectGUID", "nsUniqueId"];
 const CREATED: &str = "createTimestamp";
 const MEMBER_OF: &str = "memberOf";
 /// The result codes of RFC 4511 with which servers refuse a wrong password or a locked account: constraintViolation,
@@ -44,6 +45,8 @@ pub struct LdapServer {
     tls: Arc<ClientConfig>,
     bind_password: String,
     groups: Vec<GroupMapping>,
+    /// Whether a user must match a `member_of`.
+    needs_mapped_group: bool,
 }
 
 #[async_trait]
@@ -55,7 +58,7 @@ impl Source for LdapServer {
     /// A stored key or a certificate works only while the search still finds the user.
     fn takes(&self, question: &Question<'_>) -> bool {
         let has_keys = self.section.key_attribute.is_some();
-        let needs_no_secret = question.is_verified || question.may_be_certificate || question.is_trial;
+        let needs_no_secret = question.is_verified || certificate(question).is_some() || question.is_trial;
         let is_new_system_user =
             question.user.is_none() && matches!(question.credential, flotilla_session::Credential::System);
         is_password(question) || needs_no_secret || is_new_system_user || (has_keys && public_key(question).is_some())
@@ -67,7 +70,14 @@ impl Source for LdapServer {
             let outcome = AssertUnwindSafe(self.converse(&url, question)).catch_unwind().await;
             outcome.unwrap_or_else(|_| bail!("the answer is not LDAP"))
         };
-        self.replicas.ask(converse).await
+        let reply = self.replicas.ask(converse).await?;
+
+        // Without an id, the next entry of this name would get the user's files. No other replica would show one.
+        if let Reply::User(answer) = &reply {
+            let has_id = answer.entry.as_ref().is_some_and(|entry| !entry.id.is_empty());
+            ensure!(has_id, "the entry shows no id: let bind_dn read one, or set ldap.id_attribute");
+        }
+        Ok(reply)
     }
 }
 
@@ -85,7 +95,11 @@ impl LdapServer {
                 .with_no_client_auth(),
         };
         let replicas = Replicas::new(directory, &section);
-        Ok(LdapServer { section, replicas, tls: Arc::new(tls), bind_password, groups: directory.groups.clone() })
+
+        // A user who joins none of the groups would get all permissions and no quota.
+        let needs_mapped_group = directory.has_only_mapped_groups() || section.require_group == Some(true);
+        let groups = directory.groups.clone();
+        Ok(LdapServer { section, replicas, tls: Arc::new(tls), bind_password, groups, needs_mapped_group })
     }
 
     async fn converse(&self, url: &str, question: &Question<'_>) -> Result<Reply> {
@@ -118,6 +132,11 @@ impl LdapServer {
         if expiry::has_passed(|attribute| values(&entry, attribute), SystemTime::now())? {
             return Ok(Reply::No("knows the user, but its entry has expired"));
         }
+        if lock::is_locked(|attribute| values(&entry, attribute))? {
+            return Ok(Reply::No("knows the user, but its entry is locked"));
+        }
+        *question.password_version.lock() = Some(lock::password_version(|attribute| values(&entry, attribute)));
+
         if is_password(question) {
             let bound = ldap.simple_bind(&entry.dn, password(question)).await?;
             if REFUSALS.contains(&bound.rc) {
@@ -134,7 +153,7 @@ impl LdapServer {
             }
             memberships.ask_groups(ldap, &entry.dn, names).await?;
         }
-        if self.section.require_group && memberships.matched.is_empty() {
+        if self.needs_mapped_group && memberships.matched.is_empty() {
             return Ok(Reply::No(if memberships.undecided.is_empty() {
                 "knows the user, but no member_of matches"
             } else {
@@ -146,21 +165,18 @@ impl LdapServer {
 
     fn answer(&self, entry: &SearchEntry, memberships: Memberships<'_>) -> Result<Answer> {
         let mut user = with_groups(&self.groups, &memberships.matched);
-        let has_no_group = user["groups"].as_array().is_some_and(Vec::is_empty);
         if let Some(attribute) = &self.section.key_attribute {
             user["public_keys"] = values(entry, attribute).into();
         }
-        let (names, id) = (values(entry, &self.section.username_attribute), self.id(entry));
+        let names = values(entry, &self.section.username_attribute);
         let mut answer = of_server(names.iter().min().context("the entry lacks the username_attribute")?, user)?;
         answer.warnings.extend(memberships.undecided.iter().map(|(name, why)| format!("{why}, so {name} is left out")));
-        answer.warnings.extend(has_no_group.then(|| "no group matches, so none limits the user".to_owned()));
-        answer.warnings.extend(id.is_none().then(|| "the entry shows no id, so a rename makes a new user".to_owned()));
 
         let aliases = filter::name_attributes(&self.section.filter).flat_map(|attribute| values(entry, attribute));
         answer.entry = Some(Entry {
             aliases: aliases.filter_map(|name| flotilla_auth::name::username(name).ok()).collect(),
             dn: entry.dn.clone(),
-            id: id.unwrap_or_default(),
+            id: self.id(entry).unwrap_or_default(),
             names: names.iter().filter_map(|name| flotilla_auth::name::username(name).ok()).collect(),
             created: values(entry, CREATED).first().cloned().unwrap_or_default(),
             member_of: values(entry, MEMBER_OF).to_vec(),
@@ -218,6 +234,7 @@ impl LdapServer {
         let mut wanted = vec![username_attribute.clone(), MEMBER_OF.to_owned(), CREATED.to_owned()];
         wanted.extend(self.id_attributes().into_iter().map(String::from).chain(key_attribute.clone()));
         wanted.extend(filter::name_attributes(&self.section.filter).chain(expiry::ATTRIBUTES).map(String::from));
+        wanted.extend(lock::ATTRIBUTES.map(String::from));
         ldap.with_search_options(SearchOptions::new().sizelimit(2));
         // The node reads the whole answer before it checks the size. So only the timeout limits the memory that a
         // search can take.

@@ -12,7 +12,7 @@ use flotilla_sql_import::columns::LOOKUP_VARIABLE;
 use serde_json::{Value, json};
 
 use super::hook::{Hook, Output, parse};
-use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, of_hook, public_key};
+use super::source::{REFUSED, Reply, Source, UNKNOWN, certificate, is_password, of_hook, public_key};
 
 pub struct PreLogin {
     pub hook: Hook,
@@ -28,7 +28,7 @@ impl Source for PreLogin {
     }
 
     fn takes(&self, question: &Question<'_>) -> bool {
-        let needs_no_secret = question.is_verified || question.may_be_certificate || question.is_trial;
+        let needs_no_secret = question.is_verified || certificate(question).is_some() || question.is_trial;
         is_password(question) || public_key(question).is_some() || needs_no_secret
     }
 

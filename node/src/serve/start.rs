@@ -110,11 +110,7 @@ async fn api_server(
         .map(|section| StorageName::parse(&section.name).map(|name| (name, section.path.clone())))
         .collect();
     let section = config.join.clone().unwrap_or_default();
-    let join = JoinSettings {
-        peer_address: Some(config.peers.address()),
-        has_secret: section.secret_file.is_some(),
-        names_file: section.names_file,
-    };
+    let join = JoinSettings { peer_address: Some(config.peers.address()), names_file: section.names_file };
     let service = Service::new(Arc::clone(&services.cluster), storages?)
         .with_vault(Arc::clone(&services.vault) as _)
         .with_join(join)
@@ -122,10 +118,10 @@ async fn api_server(
         .with_core(Arc::clone(&services.core))
         .with_ftp(ftp::offer(config))
         .with_portal(config.served_portal().is_some())
-        .with_portal_sign_on(config.portal_sign_on().is_some())
+        .with_portal_sign_on(config.portal_sign_on().map(|section| section.settings.name_claim.clone()))
         .with_codes(Arc::clone(&services.codes))
         .with_archive(Arc::clone(&services.archive))
-        .with_revocations_of_sftpgo(config.admin.revoke_as_sftpgo)
+        .with_strict_api_keys(config.admin.revoke_as_sftpgo == Some(true))
         .with_min_password_length(config.admin.min_password_length);
     services.core.login_monitor().add_ban_list(service.ban_list());
     let service = Arc::new(service);

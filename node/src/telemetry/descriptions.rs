@@ -104,6 +104,7 @@ pub const DESCRIPTIONS: &[(&str, &str)] = &[
         "Automations that a restore has stopped, and that you have yet to enable or disable.",
     ),
     ("flotilla_removals_stopped", "1 while a restored cluster waits for `cluster allow-removals`."),
+    ("flotilla_token_ends_seconds", "When a token ends that a person made after a sign-on in release 0.5.0, or 0."),
     ("flotilla_last_backup_timestamp_seconds", "When a node of this cluster has last sent a whole backup, or 0."),
     ("flotilla_clock_jump_seconds", "How far the leader's clock has jumped ahead within `rules.clock_jump_hours`."),
     ("flotilla_automation_users_removed", "Removed users that automations still name."),

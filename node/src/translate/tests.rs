@@ -169,6 +169,7 @@ fn each_other_restriction_stops_it_until_that_one_is_accepted() {
     assert!(out.check_losses(&all).is_ok());
     assert!(commands(&out)[0].contains("--checked-by login-hook --source sftpgo "));
     assert!(out.restrictions["data_provider.external_auth_hook"].contains(r#"after_import = "sftpgo""#));
+    assert!(out.restrictions["data_provider.external_auth_hook"].contains("unless you set empty_answer_accepts"));
     assert!(out.notes.contains_key("smtp.password") && !format!("{out:?}").contains("secret"));
 }
 

@@ -35,6 +35,7 @@ pub fn user(state: &model::State, user: &model::User, spec: model::UserSpec, hom
         has_password: user.password_hash.is_some(),
         has_totp: totp.is_some(),
         pending_setup: state.setup(&user.username).map(|setup| setup.task().to_owned()).unwrap_or_default(),
+        sign_on: state.binding(&user.username).map(|binding| binding.name.clone()).unwrap_or_default(),
         warnings: Vec::new(),
         totp_protocols: totp.map(|totp| totp.protocols.clone()).unwrap_or_default(),
         incarnation: user.incarnation,

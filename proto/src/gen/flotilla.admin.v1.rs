@@ -1888,6 +1888,9 @@ pub struct User {
     /// Each party that keeps the user disabled, in words.
     #[prost(string, repeated, tag = "50")]
     pub disabled_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The name by which a person signs on as the user. See Credentials.SetBinding.
+    #[prost(string, tag = "51")]
+    pub sign_on: ::prost::alloc::string::String,
 }
 /// A value in force that comes from a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2095,6 +2098,9 @@ pub struct DeleteUserRequest {
     pub expected_revision: ::core::option::Option<u64>,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// Deletes the user even if its directory would create it again at its next login.
+    #[prost(bool, tag = "4")]
+    pub may_return: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteUserResponse {
@@ -7068,14 +7074,20 @@ pub struct ListBindingsResponse {
 pub struct SetBindingRequest {
     #[prost(string, tag = "1")]
     pub username: ::prost::alloc::string::String,
-    /// The next person who signs on with this name gets the account, even if it had the name before. ASCII case does not
-    /// matter. It must be empty with `remove`.
+    /// The next person who signs on with this name gets the account. ASCII case does not matter. It must be empty with
+    /// `remove`. An admin with a role may only remove.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub remove: bool,
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
+    /// Frees a binding that has this name already. Otherwise such a binding stays as it is.
+    #[prost(bool, tag = "5")]
+    pub again: bool,
+    /// Only checks the name and the user. The response has no result.
+    #[prost(bool, tag = "6")]
+    pub dry_run: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetBindingResponse {
@@ -14878,6 +14890,9 @@ pub struct RemoveNodeRequest {
     pub node: u64,
     #[prost(string, tag = "2")]
     pub request_id: ::prost::alloc::string::String,
+    /// Lets the present join secret go on admitting nodes, although the removed node knows it.
+    #[prost(bool, tag = "3")]
+    pub keep_join_secret: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoveNodeResponse {
@@ -19950,6 +19965,22 @@ pub struct DeleteTokenResponse {
     pub result: ::core::option::Option<ChangeResult>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeepTokenRequest {
+    /// The token's name. An API key has the name key:ID.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Milliseconds since 1970-01-01 UTC; 0 = never.
+    #[prost(uint64, tag = "2")]
+    pub expires_at: u64,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeepTokenResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoginRequest {
     /// SHA-256 of the token's text, 32 bytes.
     #[prost(bytes = "vec", tag = "1")]
@@ -20323,6 +20354,32 @@ pub mod tokens_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Tokens", "DeleteToken"));
             self.inner.unary(req, path, codec).await
         }
+        /// Parts a token or an API key from the person who has made it after a sign-on, and sets a new expiry. Its secret
+        /// stays. No person's credential may call this.
+        pub async fn keep_token(
+            &mut self,
+            request: impl tonic::IntoRequest<super::KeepTokenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::KeepTokenResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Tokens/KeepToken",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Tokens", "KeepToken"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Registers an API key. The caller generates the id and the key (at least 128 random bits). Clients send them as
         /// `X-SFTPGO-API-KEY: ID.KEY`.
         pub async fn create_api_key(
@@ -20497,6 +20554,15 @@ pub mod tokens_server {
             request: tonic::Request<super::DeleteTokenRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteTokenResponse>,
+            tonic::Status,
+        >;
+        /// Parts a token or an API key from the person who has made it after a sign-on, and sets a new expiry. Its secret
+        /// stays. No person's credential may call this.
+        async fn keep_token(
+            &self,
+            request: tonic::Request<super::KeepTokenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::KeepTokenResponse>,
             tonic::Status,
         >;
         /// Registers an API key. The caller generates the id and the key (at least 128 random bits). Clients send them as
@@ -20858,6 +20924,49 @@ pub mod tokens_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteTokenSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Tokens/KeepToken" => {
+                    #[allow(non_camel_case_types)]
+                    struct KeepTokenSvc<T: Tokens>(pub Arc<T>);
+                    impl<T: Tokens> tonic::server::UnaryService<super::KeepTokenRequest>
+                    for KeepTokenSvc<T> {
+                        type Response = super::KeepTokenResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::KeepTokenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tokens>::keep_token(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = KeepTokenSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

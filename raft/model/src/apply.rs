@@ -34,6 +34,7 @@ mod narrowing;
 mod note;
 mod once;
 mod open_session;
+mod personal_tokens;
 mod portal;
 mod put_api_key;
 mod put_node;

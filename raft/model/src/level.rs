@@ -125,3 +125,11 @@ pub const PATTERN_BYTES: u32 = 16;
 
 /// A user or a group can have the rule `ftp_tls_reuse`.
 pub const TLS_REUSE: u32 = 17;
+/// A person's tokens last at most a day, and end with their admin.
+pub const PERSONAL_TOKENS: u32 = 17;
+/// Turning `allow_api_key_auth` off removes the admin's own API keys.
+pub const ENDS_API_KEYS: u32 = 17;
+/// A used join token only continues an interrupted join, and only until it expires.
+pub const SPENT_JOIN_TOKENS: u32 = 17;
+/// A tenant cannot add a user to a group just because the group has no settings yet.
+pub const CLOSED_EMPTY_GROUPS: u32 = 17;

@@ -42,6 +42,22 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Returns the cells of a file that needs no header, with their line numbers. The first line chooses the separator.
+/// Comments and Excel's line `sep=` are left out.
+pub fn rows(path: &Path, max_rows: usize) -> Result<Vec<(u64, Vec<String>)>> {
+    let is_hint = |line: &Result<(u64, String)>| line.as_ref().is_ok_and(|(_, line)| line.starts_with("sep="));
+    let mut lines = file::entries(path, &Mapping::default())?.skip_while(is_hint).peekable();
+    let first = lines.peek().and_then(|line| line.as_ref().ok()).map(|(_, line)| line.as_str()).unwrap_or_default();
+    let mut records = Records::new(first.bytes().find(|byte| SEPARATORS.contains(byte)).unwrap_or(b','));
+
+    let mut rows = Vec::new();
+    while let Some(row) = records.next(&mut lines)? {
+        ensure!(rows.len() < max_rows, "it has more than {max_rows} lines");
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
 fn has_username_column(header: &[String], mapping: &Mapping) -> bool {
     match mapping.fields.get("username").and_then(|rule| rule.column.as_deref()) {
         Some(column) => header.iter().any(|name| normalize(name) == normalize(column)),

@@ -12,7 +12,6 @@ use crate::json::body::{FromJsonBody, deserialize_body};
 use crate::json::known;
 use crate::json::user::{Nothing, Totp};
 use crate::service::callers::totp::check_enrolled;
-use crate::service::records::kept_credentials;
 use crate::service::records::omitted::OmittedFields;
 use crate::service::records::record_input::AdminInput;
 use crate::service::request::checks::{PasswordKind, is_lock};
@@ -26,7 +25,7 @@ const UNSUPPORTED_FILTERS: [&str; 5] =
 #[schemars(rename = "AdminInput", transform = fields)]
 pub(crate) struct AdminBody {
     username: String,
-    /// 0 is disabled and 1 is enabled. If omitted, a new admin is enabled and a replaced admin keeps its status.
+    /// 0 is disabled and 1 is enabled. A new admin is enabled by default. A PUT needs the field.
     #[schemars(range(max = 1))]
     status: Option<u32>,
     /// A plain password, or a hash in a supported format. If a PUT omits it, the stored password is kept.
@@ -56,9 +55,9 @@ struct AdminFiltersBody {
     totp_config: Value,
     /// The addresses and networks that the admin may connect from. Empty means all.
     allow_list: Vec<String>,
-    /// Whether API keys that are not bound to a particular admin may act as this admin. Its own keys need this only
-    /// with `admin.revoke_as_sftpgo`.
-    allow_api_key_auth: Option<bool>,
+    /// Whether API keys that are not bound to a particular admin may act as this admin. Turning it off removes the
+    /// admin's own keys.
+    allow_api_key_auth: bool,
 }
 
 fn filter_fields(schema: &mut Schema) {
@@ -135,9 +134,6 @@ impl JsonRecord for AdminSpec {
         if Totp::is_claimed(&body.filters.totp_config) {
             check_enrolled(&service.local_state(), &TotpOwner::Admin(name.clone()))?;
         }
-        if body.filters.allow_api_key_auth == Some(false) && !service.revokes_as_sftpgo() {
-            kept_credentials::warn_of_api_keys(&service.local_state(), name);
-        }
 
         let input = AdminInput {
             status: body.status,
@@ -149,7 +145,7 @@ impl JsonRecord for AdminSpec {
             additional_info: body.additional_info,
             role: body.role,
             allow_list: body.filters.allow_list,
-            allow_api_key_auth: body.filters.allow_api_key_auth.unwrap_or_default(),
+            allow_api_key_auth: body.filters.allow_api_key_auth,
         };
         service.admin_spec(input).await
     }

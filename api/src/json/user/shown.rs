@@ -61,6 +61,9 @@ pub(crate) struct UserShown {
     groups: Vec<MembershipBody>,
     #[serde(skip_serializing_if = "String::is_empty")]
     role: String,
+    /// The name by which a person signs on as the user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sign_on: Option<String>,
     filesystem: Filesystem,
     #[serde(flatten)]
     inheritance: Option<Inheritance>,
@@ -173,6 +176,7 @@ impl UserShown {
             groups: user.groups.iter().map(membership_shown).collect(),
             role: user.role.as_ref().map(ToString::to_string).unwrap_or_default(),
             filesystem: Filesystem::of(service.filesystem_shown(state, &user.username)),
+            sign_on: None,
             inheritance: None,
             revision: user.revision,
         }
@@ -191,6 +195,11 @@ impl UserShown {
             lockout: user.lockout().unwrap_or_default().to_owned(),
         });
         UserShown { inheritance, ..self }
+    }
+
+    /// Adds the name of the user's binding. Dumps omit it, because a load binds nobody.
+    pub(crate) fn with_binding(self, state: &State, user: &User) -> UserShown {
+        UserShown { sign_on: state.binding(&user.username).map(|binding| binding.name.clone()), ..self }
     }
 
     /// Adds the user's activity. Dumps omit it, because earlier versions refuse to load fields that they do not know.

@@ -8,6 +8,7 @@ use flotilla_auth::text::is_hidden;
 use flotilla_model::command::{DeleteToken, PutApiKey, SignOnCommand, WriteCondition};
 use flotilla_model::{AdminSpec, Command, LogIndex, Name, Person, RecordKind, RequestId, State, Token, TokenKind};
 
+use super::tokens::warn_of_end;
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
 use crate::service::records::generic::missing;
@@ -113,11 +114,14 @@ impl Service {
         }
 
         // Check the expiry only after looking for an earlier reply. A retry may arrive after the key has expired.
+        let expires_at = input.expires_at;
         let put = |_: &State| {
-            checks::future_expiry(input.expires_at)?;
-            command(caller, id, WriteCondition::Absent, hash, input)
+            checks::future_expiry(expires_at)?;
+            command(caller, id.clone(), WriteCondition::Absent, hash, input)
         };
-        self.change_on(caller, request, put).await
+        let changed = self.change_on(caller, request, put).await?;
+        warn_of_end(self.local_state().api_key(&id), expires_at);
+        Ok(changed)
     }
 
     /// Returns a warning sentence if the key has full access, or else an empty string.
@@ -138,8 +142,11 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::Record(RecordAction::Update, KIND))?;
         label(&input.label)?;
-        let command = command(caller, id, WriteCondition::of(expected), None, input)?;
-        self.change(caller, request, command).await
+        let expires_at = input.expires_at;
+        let command = command(caller, id.clone(), WriteCondition::of(expected), None, input)?;
+        let changed = self.change(caller, request, command).await?;
+        warn_of_end(self.local_state().api_key(&id), expires_at);
+        Ok(changed)
     }
 
     /// Reads the API key `id`, passes its settings to `edit`, and stores the result.
@@ -152,17 +159,21 @@ impl Service {
         edit: impl FnOnce(ApiKeyInput) -> Result<ApiKeyInput, ApiError>,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::Record(RecordAction::Update, KIND))?;
+        let mut asked_expiry = 0;
         let put = |state: &State| {
             let there = find_key(state, id)?;
             let before = there.input.label.clone();
             let input = edit(there.input)?;
+            asked_expiry = input.expires_at;
             // Do not validate an unchanged label, so that other fields can still be edited.
             if input.label != before {
                 label(&input.label)?;
             }
             command(caller, id.clone(), WriteCondition::Revision(expected.unwrap_or(there.revision)), None, input)
         };
-        self.change_on(caller, request, put).await
+        let changed = self.change_on(caller, request, put).await?;
+        warn_of_end(self.local_state().api_key(id), asked_expiry);
+        Ok(changed)
     }
 
     pub async fn delete_api_key(

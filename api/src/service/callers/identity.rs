@@ -157,7 +157,7 @@ impl Service {
     /// With `admin.revoke_as_sftpgo`, even an admin's own API keys work only if that admin allows API keys.
     pub(super) fn refuses_api_keys_of(&self, admin: &Name) -> bool {
         let allows = || self.local_state().record::<AdminSpec>(admin).is_some_and(|row| row.spec.allow_api_key_auth);
-        self.revokes_as_sftpgo() && !allows()
+        self.has_strict_api_keys && !allows()
     }
 
     /// Waits for a read barrier and returns the state to authenticate against.

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
-use flotilla_model::command::{DeleteToken, IssueToken, PutToken, SignOnCommand};
+use flotilla_model::command::{DeleteToken, IssueToken, KeepToken, PutToken, SignOnCommand};
+use flotilla_model::level::PERSONAL_TOKENS;
 use flotilla_model::{Command, LogIndex, Person, RequestId, State, Token, TokenKind};
 
 use crate::access::Verb;
 use crate::clock::wall_ms;
 use crate::error::{ApiError, Code};
-use crate::service::request::checks;
+use crate::human::date;
+use crate::service::request::{checks, request_context};
 use crate::service::{AppliedChange, Caller, Service};
 
 /// The lifetime of a login token for gRPC and REST, the same as SFTPGo's default.
@@ -104,7 +106,36 @@ impl Service {
                 None => Command::PutToken(token),
             })
         };
-        self.change_on(caller, id, put).await
+        let changed = self.change_on(caller, id, put).await?;
+        warn_of_end(self.local_state().token_by_hash(&hash), expires_at);
+        Ok(changed)
+    }
+
+    /// Makes a person's token or API key last until `expires_at`, whatever becomes of that person.
+    pub async fn keep_token(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        name: String,
+        expires_at: u64,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::CreateToken)?;
+        if caller.person().is_some() {
+            let text = "a sign-on cannot keep a token: run this on a node, or after a login by password";
+            return Err(ApiError::new(Code::Forbidden, text));
+        }
+
+        let keep = |state: &State| {
+            if state.feature_level() < PERSONAL_TOKENS {
+                return Err(ApiError::new(
+                    Code::Conflict,
+                    "this needs this version on every node: finish the upgrade first",
+                ));
+            }
+            checks::future_expiry(expires_at)?;
+            Ok(Command::SignOn(Box::new(SignOnCommand::KeepToken(KeepToken { name, expires_at }))))
+        };
+        self.change_on(caller, id, keep).await
     }
 
     pub async fn list_tokens(&self, caller: &Caller) -> Result<(Arc<State>, Vec<Arc<Token>>), ApiError> {
@@ -124,4 +155,19 @@ impl Service {
         caller.authorize(Verb::DeleteToken)?;
         self.change(caller, id, Command::DeleteToken(DeleteToken { name, expected_revision })).await
     }
+}
+
+/// Says when a person's token or API key ends, if that is not what the caller has asked for.
+pub(super) fn warn_of_end(token: Option<&Arc<Token>>, asked: u64) {
+    if let Some(token) = token.filter(|token| token.person.is_some() && token.expires_at != asked) {
+        request_context::warn(end_of(token));
+    }
+}
+
+/// Returns the sentence about the end of a token that a person has made.
+pub(in crate::service) fn end_of(Token { name, expires_at, .. }: &Token) -> String {
+    format!(
+        "token {name} was made after a sign-on, and ends on {}: `flotilla token keep {name}` on a node makes it last",
+        date::display(*expires_at)
+    )
 }

@@ -1,13 +1,14 @@
 //! Cluster status: the members, the leader and each node's progress.
 
 use flotilla_cluster::floor;
-use flotilla_model::{LogIndex, NodeId, State};
+use flotilla_model::{LogIndex, NodeId, State, WallTime};
 
 use super::monitor::{Answers, MountFlaw, UploadProblem};
 use crate::access::Verb;
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::human::date;
+use crate::service::callers::tokens::end_of;
 use crate::service::{Caller, Service};
 
 /// This node's view of the cluster.
@@ -76,6 +77,8 @@ impl Service {
         let archive_problem =
             archive_problem.map(|why| format!("node {} cannot write its archive of events: {why}", status.node));
         let restore_note = state.removals_are_stopped().then(|| flotilla_model::REMOVALS_STOPPED.to_owned());
+        let ending_tokens = Vec::from_iter(state.ending_tokens(WallTime(wall_ms())).map(|token| end_of(token)));
+        let retired_secret = self.retired_secret_note().await;
         Ok(ClusterView {
             cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
             node: status.node,
@@ -94,6 +97,8 @@ impl Service {
                 problems,
                 Vec::from_iter(archive_problem),
                 Vec::from_iter(restore_note),
+                Vec::from_iter(retired_secret),
+                ending_tokens,
             ]
             .concat(),
             nodes,

@@ -1,18 +1,17 @@
-//! What the operator should know about this node's `[join]` section: unlisted members, and who knows the secret.
+//! What the operator should know about this node's `[join]` section: unlisted members, and a retired secret.
 
 use std::path::{Path, PathBuf};
 
 use flotilla_auth::text;
-use flotilla_model::NodeId;
 
 use super::cluster::NodeView;
+use crate::service::Service;
 
 /// The part of a node's configuration that concerns joining machines.
 #[derive(Clone, Debug, Default)]
 pub struct JoinSettings {
     /// The address at which this node listens now. The log learns a new one only some time after the start.
     pub peer_address: Option<String>,
-    pub has_secret: bool,
     pub names_file: Option<PathBuf>,
 }
 
@@ -53,16 +52,11 @@ impl JoinSettings {
         }
         notes
     }
+}
 
-    /// Returns the warning that a removed node can come back, if a join secret is set.
-    pub(super) fn removal_warning(&self, node: NodeId) -> Option<String> {
-        if !self.has_secret {
-            return None;
-        }
-        Some(format!(
-            "node {node} still knows the join secret, and can join again with it. If others may have its disk or its \
-             machine, change the secret on every member now. Then remove any node that has joined since, and run this \
-             removal again"
-        ))
+impl Service {
+    pub(super) async fn retired_secret_note(&self) -> Option<String> {
+        let text = "the join secret admits no node, because a removed node knows it: give every member a new one";
+        self.vault.as_ref()?.has_retired_join_secret().await.then(|| text.to_owned())
     }
 }

@@ -140,6 +140,7 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         node: NodeId,
+        keeps_join_secret: bool,
     ) -> Result<RemovalOutcome, ApiError> {
         caller.authorize(Verb::RemoveNode)?;
         let state = self.state(false).await?;
@@ -157,6 +158,16 @@ impl Service {
         if self.cluster.status().leader == Some(node) && state.node(node).is_some() {
             self.cluster.transfer(None, TRANSFER_TIMEOUT).await?;
         }
+
+        // The secret goes first, or the node could join again at once. A repeated removal must spare the next secret.
+        if !keeps_join_secret
+            && state.node(node).is_some_and(|row| !row.leaving)
+            && let Some(vault) = &self.vault
+            && let Some(retirement) = vault.retire_join_secret().await?
+        {
+            self.change(caller, None, retirement).await?;
+        }
+
         let removal = Command::RemoveMember(RemoveMember { node, voters: self.cluster.status().voters });
         let changed = self.change(caller, id, removal).await?;
         let mut notes = vec![match self.rotate_cluster_key(caller).await {
@@ -164,7 +175,7 @@ impl Service {
                 .to_owned(),
             Err(error) => format!("the cluster key could not be replaced ({error}): run this removal again"),
         }];
-        notes.extend(self.join.removal_warning(node));
+        notes.extend(self.retired_secret_note().await);
         notes.extend(self.known_host_keys(node));
         let gone = self.wait_gone(node).await;
         notes.extend(flotilla_cluster::voter_notes(self.voters_without(node), 0));

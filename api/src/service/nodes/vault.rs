@@ -72,6 +72,17 @@ pub trait Vault: Send + Sync + 'static {
     ///
     /// A majority of the members must have the key first, because losing it loses the secrets.
     async fn rotate_cluster_key(&self) -> Result<Command, VaultError>;
+
+    /// Returns the Raft command after which this node's join secret admits nobody. Returns `None` if the node has no
+    /// such secret, or if it is retired already.
+    async fn retire_join_secret(&self) -> Result<Option<Command>, VaultError> {
+        Ok(None)
+    }
+
+    /// Returns whether this node has a join secret that a removal has retired.
+    async fn has_retired_join_secret(&self) -> bool {
+        false
+    }
 }
 
 /// Why an operation on the cluster's keys failed.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flotilla_auth::name;
 
 use flotilla_model::command::{Delete, Put, WriteCondition};
+use flotilla_model::level::ENDS_API_KEYS;
 use flotilla_model::{
     AdminSpec, Command, FolderSpec, GroupSpec, LogIndex, Mount, Name, Record, RecordKind, RequestId, SealedSecret,
     Spec, State, Status, TokenKind,
@@ -13,10 +14,10 @@ use flotilla_model::{
 
 use super::mounts::take_quotas;
 use super::preview::Subject;
-use super::{foreign_homes, kept_credentials, retention_changes};
+use super::{foreign_homes, retention_changes};
 use crate::access::{RecordAction, Verb};
 use crate::clock::wall_ms;
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 use crate::service::callers::visibility::sees_record;
 use crate::service::request::checks::optional_name;
 use crate::service::request::retry::retry_on_mismatch;
@@ -66,6 +67,7 @@ pub trait RecordPolicy: Spec {
         }
         match (Self::KIND, before.record::<Self>(name)) {
             (RecordKind::Group, Some(_)) => retention_changes::warn_of_group(before, after, name),
+            (RecordKind::Admin, Some(_)) => warn_of_removed_tokens(before, after),
             (RecordKind::Folder, None) => retention_changes::warn_of_folder(after, name),
             _ => {}
         }
@@ -137,13 +139,20 @@ impl RecordPolicy for AdminSpec {
         Err(ApiError::invalid(why))
     }
 
+    /// Refuses to turn API keys off while apply would leave the admin's own keys in force.
+    fn check(&self, state: &State, name: &Name) -> Result<(), ApiError> {
+        let allowed_keys = state.record::<AdminSpec>(name).is_some_and(|row| row.spec.allow_api_key_auth);
+        let leaves_keys = state.feature_level() < ENDS_API_KEYS && !api_keys_of(state, name).is_empty();
+        if allowed_keys && !self.allow_api_key_auth && leaves_keys {
+            let text = "filters.allow_api_key_auth: remove the admin's API keys first, or finish the upgrade";
+            return Err(ApiError::new(Code::Conflict, text));
+        }
+        Ok(())
+    }
+
     /// Logs a warning if the password of an admin with API keys changes. The keys stay valid, and anyone who knew the
     /// old password could have created one.
     fn warn(state: &State, name: &Name, before: &Self, after: &Self) {
-        if before.allow_api_key_auth && !after.allow_api_key_auth {
-            kept_credentials::warn_of_api_keys(state, name);
-        }
-
         let keys = api_keys_of(state, name);
         if before.password_hash != after.password_hash && !keys.is_empty() {
             let api_keys = keys.join(", ");
@@ -157,8 +166,21 @@ impl RecordPolicy for AdminSpec {
     }
 }
 
+/// Names the tokens and API keys that the change of an admin has removed, because their jobs now fail.
+fn warn_of_removed_tokens(before: &State, after: &State) {
+    const MAX_NAMED: usize = 10;
+    let lasting = before.tokens().filter(|token| !matches!(token.kind, TokenKind::Login { .. }));
+    let removed = lasting.filter(|token| after.token(&token.name).is_none());
+    let names = Vec::from_iter(removed.take(MAX_NAMED).map(|token| token.name.as_str()));
+
+    if !names.is_empty() {
+        let text = format!("the admin's tokens and API keys are removed, among them {}", names.join(", "));
+        crate::service::request::request_context::warn(text);
+    }
+}
+
 /// Returns the ids of the API keys bound to an admin.
-pub(super) fn api_keys_of(state: &State, name: &Name) -> Vec<String> {
+fn api_keys_of(state: &State, name: &Name) -> Vec<String> {
     let id = |kind: &TokenKind| match kind {
         TokenKind::ApiKey { id, admin: Some(admin), .. } if admin == name => Some(id.to_string()),
         _ => None,

@@ -3,6 +3,8 @@
 
 use flotilla_model::{Mount, Rules, State, UserPatch, UserSpec, Username};
 
+use crate::error::ApiError;
+
 /// The fields that a request to replace a record left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OmittedFields {
@@ -24,6 +26,14 @@ pub struct OmittedOfMount {
 }
 
 impl OmittedFields {
+    /// Refuses a PUT without a status. A client of SFTPGo may omit it to disable an account, and others to keep it.
+    pub(crate) fn require_status(&self) -> Result<(), ApiError> {
+        if self.status {
+            return Err(ApiError::field("status", "it is missing: send 1 for enabled, or 0 for disabled"));
+        }
+        Ok(())
+    }
+
     /// Returns whether a part of a rule is omitted. A patch sets whole rules, so it must copy that part.
     pub(crate) fn has_parts(&self) -> bool {
         self.monthly || self.mounts.iter().any(|mount| mount.subpath || mount.read_only)

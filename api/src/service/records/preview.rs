@@ -146,8 +146,14 @@ impl Service {
     }
 
     /// Like [`Self::preview_creation`], for [`Service::delete_user`].
-    pub async fn preview_deletion(&self, caller: &Caller, deletion: DeleteUser) -> Result<Preview, ApiError> {
+    pub async fn preview_deletion(
+        &self,
+        caller: &Caller,
+        deletion: DeleteUser,
+        may_return: bool,
+    ) -> Result<Preview, ApiError> {
         caller.authorize(Verb::DeleteUser)?;
+        self.check_removal(caller, &deletion.username, may_return)?;
         self.preview_user(caller, UserChange::Delete(deletion), None).await
     }
 
@@ -257,7 +263,7 @@ impl Service {
     }
 
     /// Returns the state after a command, once it has reached all members.
-    async fn try_out(&self, mut state: State, command: Command) -> Result<State, ApiError> {
+    pub(super) async fn try_out(&self, mut state: State, command: Command) -> Result<State, ApiError> {
         command.check_bounds()?;
         for release in self.releases(&command).await {
             state = apply_to_clone(&state, CommandId::Unnumbered, release).unwrap_or(state);

@@ -98,7 +98,7 @@ impl Service {
     ) -> Result<CreatedUser, ApiError> {
         self.check_name_is_free_in_directories(caller, &username).await?;
         let created = self.store_new_user(caller, id, username, spec).await?;
-        let may_get_binding = self.has_portal_sign_on && created.user.rules.portal_rights().next().is_some();
+        let may_get_binding = self.has_portal_sign_on() && created.user.rules.portal_rights().next().is_some();
         if super::dry_run::lacks_credential(&created.user) && !may_get_binding {
             let name = &created.user.username;
             request_context::warn(format!("user {name} has neither a password nor a key, so only sshd can admit it"));
@@ -188,11 +188,26 @@ impl Service {
         &self,
         caller: &Caller,
         id: Option<RequestId>,
-        username: Username,
-        expected_revision: Option<LogIndex>,
+        deletion: DeleteUser,
+        may_return: bool,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::DeleteUser)?;
-        self.change_user(caller, id, UserChange::Delete(DeleteUser { username, expected_revision }), None).await
+        self.check_removal(caller, &deletion.username, may_return)?;
+        self.change_user(caller, id, UserChange::Delete(deletion), None).await
+    }
+
+    /// Refuses a removal that would not keep the user out. It would return without its codes and the admins' edits.
+    pub(super) fn check_removal(&self, caller: &Caller, username: &Username, may_return: bool) -> Result<(), ApiError> {
+        let state = self.local_state();
+        let user = state.user(username).filter(|user| caller.sees(user) && !may_return);
+        let Some(directory) = user.and_then(|user| self.recreating_directory(&state, user)) else { return Ok(()) };
+
+        let text = format!(
+            "directory {directory} would create user {username} again at its next login, without one-time codes: keep \
+             it out with `flotilla user update --disable`. If the directory no longer admits it, pass --may-return \
+             (may_return)"
+        );
+        Err(ApiError::new(Code::Conflict, text))
     }
 
     /// Proposes a change to a user. If the caller is restricted to a role, the state machine checks that the change
@@ -244,10 +259,7 @@ impl Service {
         if let Some(before) = before {
             super::retention_changes::warn_of_user(state, before, state.user(username).map(|after| &**after));
         }
-        let Some(after) = state.user(username) else {
-            before.into_iter().for_each(|removed| self.warn_of_return(state, removed));
-            return;
-        };
+        let Some(after) = state.user(username) else { return };
         if before.and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
             && let Some(why) = self.unused_password(after)
         {
@@ -256,6 +268,7 @@ impl Service {
         if before.is_some_and(|before| before.password_hash != after.password_hash) {
             crate::service::activity::links::warn_of_own_access(state, after);
             warn_of_import(state, after);
+            super::bindings::warn_of_binding(state, after);
         }
         match before {
             Some(before) if before.own.is_some() => warn_of_overridden(&before.spec(), after),
@@ -267,21 +280,13 @@ impl Service {
         }
     }
 
-    /// Warns that the removal of a user does not keep it out, if a directory checks its logins.
-    fn warn_of_return(&self, state: &State, removed: &User) {
-        let Some(directory) = self.directories_for(Some(removed)).into_iter().find(|one| one.creates_users()) else {
-            return;
-        };
+    /// Returns the directory that would create the user again after its removal.
+    pub fn recreating_directory(&self, state: &State, user: &User) -> Option<String> {
+        let directory = self.directories_for(Some(user)).into_iter().find(|one| one.creates_users())?;
 
-        let source = state.origin(&removed.username).and_then(|origin| state.source_directory(&origin.source));
-        if source.is_none_or(|source| source.directory != directory.name()) {
-            request_context::warn(format!(
-                "user {} returns at its next login, because directory {} checks it. To keep it out, remove it there, \
-                 or disable it here instead of removing it",
-                removed.username,
-                directory.name()
-            ));
-        }
+        // A directory creates no user under the name of its import's removed user (protocol rule 19.11).
+        let source = state.origin(&user.username).and_then(|origin| state.source_directory(&origin.source));
+        source.is_none_or(|source| source.directory != directory.name()).then(|| directory.name().to_owned())
     }
 }
 

@@ -124,9 +124,7 @@ impl Round<'_> {
             let accepted = self.user.map(|stored| self.state.accepted_keys(stored)).unwrap_or_default();
             return accepted.contains(&KeyFingerprint::of_blob(key.blob()));
         }
-        // An offered certificate arrives as its bare key, so only the signed request can be checked.
-        (self.question.may_be_certificate && user.rules.allow_certificates)
-            || user.public_keys.iter().any(|line| PublicKey::parse_line(line).is_ok_and(|known| known == *key))
+        user.public_keys.iter().any(|line| PublicKey::parse_line(line).is_ok_and(|known| known == *key))
     }
 
     fn last_credentials(&self) -> HookCredentials {

@@ -18,7 +18,6 @@ use crate::json::user::UserBody;
 use crate::service::Service;
 use crate::service::activity::progress::LoadGuard;
 use crate::service::records::groups::dormant_settings;
-use crate::service::records::kept_credentials;
 use crate::service::records::omitted::OmittedFields;
 use crate::service::records::preview::{flaws_of_folder, flaws_of_group, flaws_of_settings};
 use crate::service::records::unsupported::check_groups;
@@ -27,6 +26,8 @@ use crate::sources::imports::Importer;
 
 /// The maximum number of records that the response reports as having settings without effect.
 const MAX_LISTED: usize = 100;
+/// The most names in one warning, which must fit in a header.
+const MAX_NAMED: usize = 10;
 
 /// A user parsed from a dump, with flags for the fields that the dump omits.
 pub(super) type UserRow = (Username, crate::WithSecret<UserSpec>, OmittedFields);
@@ -74,8 +75,8 @@ impl ValidatedDump {
             dump.omit_no_rules();
         } else {
             dump.check_served(service)?;
-            for (_, user, omitted) in &mut dump.users {
-                omitted.password &= !Importer::new(service).drop_unused_password(&mut user.record);
+            for (_, user, _) in &mut dump.users {
+                Importer::new(service).drop_unused_password(&mut user.record);
             }
         }
         dump.check_rules()?;
@@ -88,7 +89,7 @@ impl ValidatedDump {
         let of_groups = self.groups.iter_mut().map(|(_, (_, omitted))| omitted);
         let of_folders = self.folders.iter_mut().map(|(_, (_, omitted))| omitted);
         for omitted in self.users.iter_mut().map(|(_, _, omitted)| omitted).chain(of_groups).chain(of_folders) {
-            *omitted = OmittedFields { status: omitted.status, password: omitted.password, ..OmittedFields::default() };
+            *omitted = OmittedFields { status: omitted.status, ..OmittedFields::default() };
         }
     }
 
@@ -147,15 +148,8 @@ impl ValidatedDump {
         groups.chain(folders).chain(self.flaws(service)).take(MAX_LISTED).collect()
     }
 
-    /// Returns a warning that names the users and admins who keep their passwords, although the dump has none.
+    /// Returns a warning that names the admins who keep their passwords, although the dump has none.
     pub fn kept_passwords(&self, state: &State) -> Option<String> {
-        let mut users = Vec::new();
-        for (name, _, omitted) in &self.users {
-            if omitted.password && state.user(name).is_some_and(|user| user.password_hash.is_some()) {
-                users.push(name.to_string());
-            }
-        }
-
         let mut admins = Vec::new();
         for (name, (spec, _)) in &self.admins {
             let stored = state.record::<AdminSpec>(name);
@@ -164,7 +158,8 @@ impl ValidatedDump {
             }
         }
 
-        kept_credentials::warning_of_dump(&users, &admins)
+        admins.truncate(MAX_NAMED);
+        (!admins.is_empty()).then(|| format!("password: an admin's stays if the dump has none: {}", admins.join(", ")))
     }
 
     /// Returns one line for each record with values that cannot work.
@@ -217,14 +212,11 @@ async fn parse_users(
         let of_row = |error| in_row("users", at, error);
         let mut body = UserBody::from_json(row).map_err(of_row)?;
         let name = name::username(&body.username).map_err(|error| of_row(error.into()))?;
-        let has_none = is_lock(body.password.as_deref(), body.password_kind).map_err(of_row)?;
-        if has_none {
+        if is_lock(body.password.as_deref(), body.password_kind).map_err(of_row)? {
             body.password = None;
         }
         let omitted = body.omitted();
         let spec = service.spec(&name, body.try_into().map_err(of_row)?).await.map_err(of_row)?;
-        let keeps_password = spec.record.password_hash.is_none() && !has_none && !service.revokes_as_sftpgo();
-        let omitted = OmittedFields { password: keeps_password, ..omitted };
         read.push((name, spec, omitted));
         loading.checked_one();
     }

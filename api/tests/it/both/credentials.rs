@@ -31,7 +31,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, once: &str) -> Result<
             client.set_user_setup(with(request, &bearer)).await?.into_inner().result
         }
         Verb::SetBinding => {
-            let request = v1::SetBindingRequest { username: name.clone(), name, request_id, remove: false };
+            let request = v1::SetBindingRequest { username: name.clone(), name, request_id, ..Default::default() };
             client.set_binding(with(request, &bearer)).await?.into_inner().result
         }
         Verb::ListBindings => {

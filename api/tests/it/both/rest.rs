@@ -26,7 +26,8 @@ pub fn call(method: Method, route: &'static str, name: &str, body: Value) -> Opt
 pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
     use Verb::*;
     let (get, none) = (Method::GET, Value::Null);
-    let user = json!({"username": name, "permissions": {"/": ["*"]}, "description": AFTER, "password": SECRET});
+    let user =
+        json!({"status": 1, "username": name, "permissions": {"/": ["*"]}, "description": AFTER, "password": SECRET});
     match verb {
         Record(act, kind) => record(act, kind, name),
         CreateUser => call(Method::POST, "/users", name, user),
@@ -122,7 +123,9 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
 fn record(act: RecordAction, kind: RecordKind, name: &str) -> Option<Call> {
     use RecordKind::*;
     let (all, one, mut body) = match kind {
-        Admin => ("/admins", "/admins/{username}", json!({"username": name, "permissions": ["view_users"]})),
+        Admin => {
+            ("/admins", "/admins/{username}", json!({"status": 1, "username": name, "permissions": ["view_users"]}))
+        }
         Group => ("/groups", "/groups/{name}", json!({"name": name})),
         Folder => ("/folders", "/folders/{name}", json!({"name": name})),
         Role => ("/roles", "/roles/{name}", json!({"name": name})),

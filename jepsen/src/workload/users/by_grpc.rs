@@ -51,7 +51,7 @@ impl Client<'_> {
             }
             UserOp::Delete { expect, .. } => {
                 let (username, expected_revision) = (self.user.clone(), *expect);
-                let delete = v1::DeleteUserRequest { username, expected_revision, request_id };
+                let delete = v1::DeleteUserRequest { username, expected_revision, request_id, may_return: false };
                 admin.delete_by_grpc(delete, ADMIN).await.map(|done| done.result)
             }
             UserOp::Get { .. } | UserOp::Login { .. } => unreachable!("these change nothing"),

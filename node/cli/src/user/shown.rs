@@ -73,6 +73,9 @@ fn record(user: &v1::User, values: &v1::User) -> Value {
     if !user.pending_setup.is_empty() {
         value["pending_setup"] = json!(user.pending_setup);
     }
+    if !user.sign_on.is_empty() {
+        value["sign_on"] = json!(user.sign_on);
+    }
     if !user.owner.is_empty() {
         value["owned_by_import"] = json!(user.owner);
     }

@@ -61,7 +61,8 @@ pub(crate) async fn log_out(call: &Call) -> Outcome {
         // The login has ended. This browser forgets it.
         Err(_) => {}
     }
-    Ok((call.cookies.set_token("", 0), call.cookies.forget_sign_on(), Redirect::to("/login")).into_response())
+    let mark = call.portal.config.sign_on.as_ref().map(|_| call.cookies.mark_logout());
+    Ok((call.cookies.set_token("", 0), mark, Redirect::to("/login")).into_response())
 }
 
 /// Returns the page that a browser asks for next, if it is a page or a file of the portal.

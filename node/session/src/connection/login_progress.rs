@@ -7,6 +7,11 @@ use std::sync::{Arc, OnceLock};
 use flotilla_model::{Handshake, LogIndex, User, Username};
 use parking_lot::Mutex;
 
+/// A number that grows with each change of a password, such as the directory's time of that change.
+///
+/// Versions are compared only with each other. The node's own clock may differ from the directory's by minutes.
+pub type PasswordVersion = u64;
+
 /// What a keyboard-interactive prompt asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prompt {
@@ -69,6 +74,8 @@ pub struct LoginProgress {
     pub(crate) lasting_failure: Mutex<Option<String>>,
     /// Whether the last password was right, but came at the wrong time or without TLS.
     pub(crate) has_right_password: AtomicBool,
+    /// The version of the password that a directory has accepted. A later one ends the session.
+    pub(crate) password_version: Mutex<Option<PasswordVersion>>,
     handshake: Mutex<Option<Handshake>>,
 }
 

@@ -39,11 +39,11 @@ impl Core {
             protocol: Protocol::Ssh,
             user: name::find_login_user(&state, username).filter(|user| directory.checks(user)),
             is_verified: false,
-            may_be_certificate: false,
             is_trial: true,
             planned,
             recheck: None,
             verifier: &self.verifier,
+            password_version: &Mutex::default(),
         };
         directory.look_up(&question).await
     }

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::User;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
+use crate::connection::PasswordVersion;
 use crate::credentials::directory::{DirectoryVerdict, MonitoredDirectory, Question};
 use crate::credentials::recheck::{Client, RecentAnswer, Recheck, RecheckPolicy, Unconfirmed};
 use crate::{Core, Credential, Protocol};
@@ -45,15 +47,14 @@ impl Core {
             return Err(Unconfirmed::Unavailable(format!("directory {name} is slow, try again later")));
         };
         if let Some(answer) = latest.as_ref()
-            && answer.serves(arrival, max_age)
+            && answer.serves(client, arrival, max_age)
         {
-            return answer.result.clone();
+            return answer.for_client(client);
         }
 
         let asked_at = Instant::now();
         let result = self.ask_again(monitored, user, client).await;
-        *latest = Some(RecentAnswer { asked_at, result: result.clone() });
-        result
+        latest.insert(RecentAnswer { asked_at, result }).for_client(client)
     }
 
     pub(crate) fn recheck_policy(&self, user: &User) -> RecheckPolicy {
@@ -69,12 +70,18 @@ impl Core {
         monitored: &MonitoredDirectory,
         user: &Arc<User>,
         client: Option<Client>,
-    ) -> Result<(), Unconfirmed> {
+    ) -> Result<Option<PasswordVersion>, Unconfirmed> {
         let name = monitored.directory.name();
         let entry = self.services.cluster.state().linked_entry(name, &user.username).map(String::from);
-        let this_node = Client { address: Ipv4Addr::LOCALHOST.into(), protocol: Protocol::Ssh, by_password: false };
+        let this_node = Client {
+            address: Ipv4Addr::LOCALHOST.into(),
+            protocol: Protocol::Ssh,
+            by_password: false,
+            password_version: None,
+        };
         let client = client.unwrap_or(this_node);
 
+        let password_version = Mutex::default();
         let question = Question {
             username: user.username.as_str(),
             credential: &Credential::Pass,
@@ -82,14 +89,16 @@ impl Core {
             protocol: client.protocol,
             user: Some(user),
             is_verified: true,
-            may_be_certificate: false,
             is_trial: false,
             planned: None,
             recheck: Some(Recheck { entry: entry.as_deref(), by_password: client.by_password }),
             verifier: &self.verifier,
+            password_version: &password_version,
         };
         match monitored.ask(&question).await {
-            Ok(DirectoryVerdict::Accepted(found)) if found.username == user.username => Ok(()),
+            Ok(DirectoryVerdict::Accepted(found)) if found.username == user.username => {
+                Ok(password_version.into_inner())
+            }
             Ok(DirectoryVerdict::Refused(why)) => Err(Unconfirmed::Refused(why)),
             Ok(_) => Err(Unconfirmed::Refused(format!("directory {name} has not confirmed this user"))),
             Err(failure) => Err(Unconfirmed::Unavailable(failure.for_client)),

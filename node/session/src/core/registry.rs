@@ -139,8 +139,8 @@ impl Registry {
         over.len()
     }
 
-    /// Ends the sessions whose user has expired or is outside its access times. It must be called periodically, because
-    /// no Raft entry marks those moments.
+    /// Ends the sessions whose user has expired or is outside its access times, or whose address is on the block list.
+    /// It must be called periodically, because no Raft entry names those sessions.
     pub fn end_expired(&self, state: &State, local_time: LocalTime) {
         let now = wall_time();
         for entry in self.all() {
@@ -149,6 +149,7 @@ impl Registry {
             let reason = match state.user(&entry.username).filter(|_| is_login) {
                 Some(user) if user.expired(now) => "the user has expired",
                 Some(user) if !local_time.is_within(&user.rules.access_times) => "the user's access time has ended",
+                Some(_) if entry.is_blocked(state) => "the client's address is on the block list",
                 _ => continue,
             };
             entry.connection.gate().cut(EndReason::Other(reason.into()));
@@ -187,6 +188,11 @@ impl Entry {
             }
             None => {}
         }
+    }
+
+    fn is_blocked(&self, state: &State) -> bool {
+        let protocol = self.connection.protocol().filter_name();
+        state.list_entry_count() > 0 && state.blocking_range(self.connection.remote().ip(), protocol).is_some()
     }
 
     fn is_ending(&self) -> bool {

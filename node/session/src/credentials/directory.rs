@@ -12,6 +12,7 @@ use flotilla_vfs::Storage;
 use parking_lot::Mutex;
 
 use super::recheck::{RecentAnswers, Recheck, RecheckPolicy};
+use crate::connection::PasswordVersion;
 use crate::text::bounded_text;
 use crate::{Credential, Protocol};
 
@@ -64,8 +65,6 @@ pub struct Question<'a> {
     pub user: Option<&'a Arc<User>>,
     /// Whether the stored record accepts the credential.
     pub is_verified: bool,
-    /// Whether the credential is a certificate, or an offer that may be a certificate's key.
-    pub may_be_certificate: bool,
     /// Whether an admin asks what a right credential would lead to. Nothing is stored then.
     pub is_trial: bool,
     /// For the trial of an import's plan: the state that the import would leave.
@@ -73,6 +72,8 @@ pub struct Question<'a> {
     /// Set if the user has logged in earlier, and the directory is asked again without a credential.
     pub recheck: Option<Recheck<'a>>,
     pub verifier: &'a Verifier,
+    /// Gets the version of the user's password, if the directory tells it.
+    pub password_version: &'a Mutex<Option<PasswordVersion>>,
 }
 
 /// What a directory says about a name, and what a login would make of it.

@@ -9,6 +9,7 @@ use flotilla_model::{LogIndex, User, Username};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::connection::PasswordVersion;
 use crate::{Connection, Protocol};
 
 const MAX_ANSWERS: usize = 10_000;
@@ -42,11 +43,14 @@ pub(crate) struct Client {
     pub address: IpAddr,
     pub protocol: Protocol,
     pub by_password: bool,
+    /// The version of the password that the client has logged in with.
+    pub password_version: Option<PasswordVersion>,
 }
 
 impl Client {
-    pub fn of(connection: &Connection, by_password: bool) -> Client {
-        Client { address: connection.remote().ip().to_canonical(), protocol: connection.protocol(), by_password }
+    pub fn of(connection: &Connection, by_password: bool, password_version: Option<PasswordVersion>) -> Client {
+        let address = connection.remote().ip().to_canonical();
+        Client { address, protocol: connection.protocol(), by_password, password_version }
     }
 }
 
@@ -62,13 +66,22 @@ pub(crate) enum Unconfirmed {
 
 pub(crate) struct RecentAnswer {
     pub asked_at: Instant,
-    pub result: Result<(), Unconfirmed>,
+    pub result: Result<Option<PasswordVersion>, Unconfirmed>,
 }
 
 impl RecentAnswer {
+    /// Returns what the answer means for one client.
+    pub fn for_client(&self, client: Option<Client>) -> Result<(), Unconfirmed> {
+        let present = self.result.clone()?;
+        if client.and_then(|client| client.password_version).is_some_and(|used| present > Some(used)) {
+            return Err(Unconfirmed::Refused("the password has been changed since this login".into()));
+        }
+        Ok(())
+    }
+
     /// Returns whether the answer serves a caller who arrived at `arrival`.
-    pub fn serves(&self, arrival: Instant, max_age: Duration) -> bool {
-        let lifetime = match self.result {
+    pub fn serves(&self, client: Option<Client>, arrival: Instant, max_age: Duration) -> bool {
+        let lifetime = match self.for_client(client) {
             Ok(()) => max_age,
             Err(Unconfirmed::Unavailable(_)) => FAILURE_PAUSE,
             // The user may have been admitted again since, and its new login must not end.

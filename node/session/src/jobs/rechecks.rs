@@ -54,7 +54,7 @@ async fn recheck(core: &Core, monitored: &MonitoredDirectory, entry: Arc<Entry>,
     drop(state);
 
     // A failure ends no session, so that an outage of the directory breaks no transfer.
-    let client = Client::of(&entry.connection, by_password);
+    let client = Client::of(&entry.connection, by_password, *entry.connection.login.password_version.lock());
     if let Err(Unconfirmed::Refused(reason)) = core.recheck(&user, Some(client), round_begun.elapsed()).await {
         tracing::info!(sender = "directory", username = user.username.as_str(), reason, "a session is ended");
         entry.connection.gate().cut(EndReason::Other("the user's directory no longer admits the user".into()));

@@ -20,7 +20,7 @@ use crate::text::bounded_text;
 pub(super) const MAX_ROUNDS: usize = 4;
 
 /// The refusal reason for a client that offers a valid key and never signs with it.
-const UNSIGNED: &str = "the client offered a key of the user's and gave no valid signature by it";
+pub(super) const UNSIGNED: &str = "the client offered a key of the user's and gave no valid signature by it";
 
 /// An [`AuthOutcome`] with the detailed reasons that only operators see.
 pub(super) enum Decision {
@@ -103,10 +103,7 @@ impl Login<'_> {
 fn is_invited(login: &Login<'_>) -> bool {
     match login.credential {
         Credential::Certificate(_) => true,
-        Credential::PublicKey(_) => {
-            login.connection.login.is_invited.load(Ordering::Relaxed)
-                || login.record().is_some_and(|user| user.rules.allow_certificates)
-        }
+        Credential::PublicKey(_) => login.connection.login.is_invited.load(Ordering::Relaxed),
         _ => false,
     }
 }

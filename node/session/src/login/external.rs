@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use flotilla_model::command::{CreateUser, UpdateUser};
 use flotilla_model::{Command, CommandId, Party, User, UserPatch};
+use parking_lot::Mutex;
 
 use super::verify::{Login, LoginVerdict};
 use crate::connection::Protocol;
@@ -33,6 +34,7 @@ impl Login<'_> {
                 return self.failed(LoginUnavailable { is_outage: true, ..why.into() });
             }
         }
+        let password_version = Mutex::default();
         let question = Question {
             username: self.username,
             credential: self.credential,
@@ -40,14 +42,19 @@ impl Login<'_> {
             protocol: self.connection.protocol(),
             user: user.as_ref(),
             is_verified,
-            may_be_certificate: (self.is_offer() || matches!(self.credential, Credential::Certificate(_)))
-                && self.core.services.cluster.state().ssh_authorities().next().is_some(),
             is_trial: false,
             planned: None,
             recheck: None,
             verifier: &self.core.verifier,
+            password_version: &password_version,
         };
-        self.ask_in_order(directories, &question).await.unwrap_or(verdict)
+        let verdict = self.ask_in_order(directories, &question).await.unwrap_or(verdict);
+
+        if matches!(self.credential, Credential::Password(_)) {
+            let is_valid = matches!(verdict, LoginVerdict::Valid(_));
+            *self.connection.login.password_version.lock() = password_version.into_inner().filter(|_| is_valid);
+        }
+        verdict
     }
 
     /// Asks until a directory accepts or fails. Returns `None` if all abstain.

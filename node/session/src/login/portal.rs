@@ -29,8 +29,8 @@ use super::admit::{self, Admission};
 use super::authenticate::{Decision, MAX_ROUNDS, record};
 use super::verify::{ELECTION_WAIT, Login};
 use super::{AdmittedSession, Credential};
-use crate::connection::Connection;
 use crate::connection::login_progress::Proof;
+use crate::connection::{Connection, PasswordVersion};
 use crate::core::Core;
 use crate::credentials::recheck::{Client, Unconfirmed};
 use crate::login_monitor::{RefusalCause, RefusalReason};
@@ -83,6 +83,7 @@ pub struct Holder {
     pub user: Arc<User>,
     pub ticket: Ticket,
     pub has_signed_on: bool,
+    password_version: Option<PasswordVersion>,
 }
 
 impl Holder {
@@ -93,6 +94,8 @@ impl Holder {
 }
 
 /// Makes a token with its ticket. The token is the user's name, `mark` and a secret, and the digest covers all three.
+///
+/// The mark is empty, or ends with a dot. It tells of a sign-on, or holds the version of a directory's password.
 fn new_ticket(user: &User, mark: &str, enrolment: Option<LogIndex>, lifetime: Duration) -> (String, Ticket) {
     let token = format!("{}.{mark}{}", URL_SAFE_NO_PAD.encode(user.username.as_str()), random_text(32));
     let expires = WallTime(wall_time().0.saturating_add(lifetime.as_millis() as u64));
@@ -145,7 +148,8 @@ impl Core {
         connection.login.is_browser.store(kind == TicketKind::Browser, Ordering::Relaxed);
         let (user, proof) = self.prove(connection, given).await?;
         let lifetime = self.recheck_policy(&user).ticket_lifetime.unwrap_or(lifetime).min(lifetime);
-        let (token, ticket) = new_ticket(&user, "", proof.enrolment, lifetime);
+        let mark = connection.login.password_version.lock().map(|version| format!("{version}.")).unwrap_or_default();
+        let (token, ticket) = new_ticket(&user, &mark, proof.enrolment, lifetime);
         let expires = ticket.expires;
 
         let step =
@@ -173,7 +177,7 @@ impl Core {
         let known = self.find_ticket(token).await?;
         let max_age = self.recheck_policy(&known.user).passes.unwrap_or_default();
         let login = self.pass_login(connection, &known.user, known.method());
-        self.confirm_pass(&login, &known.user, Some(&known.ticket), max_age).await?;
+        self.confirm_pass(&login, &known.user, Some(&known), max_age).await?;
 
         // The directory's answer may have changed the user, or ended the ticket.
         let holder = self.find_ticket(token).await?;
@@ -188,10 +192,11 @@ impl Core {
         let username = username.and_then(|name| name::username(str::from_utf8(&name).ok()?).ok());
         let (username, digest) = (username.ok_or(PortalRefusal::Unknown)?, digest_of(token.as_bytes()));
         let has_signed_on = token.split_once('.').is_some_and(|(_, rest)| rest.starts_with(sign_on::MARK));
+        let password_version = token.split('.').nth(1).and_then(|mark| mark.parse().ok());
         let find = |state: &State| {
             let user = state.user(&username)?;
             let ticket = state.ticket(user, &digest, wall_time())?.clone();
-            Some(Holder { user: Arc::clone(user), ticket, has_signed_on })
+            Some(Holder { user: Arc::clone(user), ticket, has_signed_on, password_version })
         };
         self.find_fresh(find).await
     }
@@ -201,14 +206,15 @@ impl Core {
         connection: &Arc<Connection>,
         holder: &Holder,
     ) -> Result<AdmittedSession, PortalRefusal> {
-        let Holder { user, ticket, has_signed_on } = holder;
+        let Holder { user, ticket, has_signed_on, password_version } = holder;
         connection.ticket.get_or_init(|| ticket.digest);
+        *connection.login.password_version.lock() = *password_version;
 
         let first_step = if *has_signed_on { SIGN_ON } else { "password" };
         let steps = [first_step].into_iter().chain(ticket.enrolment.map(|_| super::steps::CODE)).collect();
         let mut proof = Proof::new(user);
         (proof.steps, proof.key, proof.enrolment) = (steps, Some(ticket.suffix()), ticket.enrolment);
-        self.open_by_pass(&self.pass_login(connection, user, holder.method()), user, Some(ticket), &proof).await
+        self.open_by_pass(&self.pass_login(connection, user, holder.method()), user, Some(holder), &proof).await
     }
 
     /// Ends a login, with its sessions on all nodes.
@@ -285,11 +291,12 @@ impl Core {
         self: &Arc<Self>,
         login: &Login<'_>,
         user: &Arc<User>,
-        ticket: Option<&Ticket>,
+        holder: Option<&Holder>,
         max_age: Duration,
     ) -> Result<(), PortalRefusal> {
         let connection = login.connection;
-        match self.recheck(user, Some(Client::of(connection, true)), max_age).await {
+        let client = Client::of(connection, true, holder.and_then(|holder| holder.password_version));
+        match self.recheck(user, Some(client), max_age).await {
             Ok(()) => Ok(()),
             Err(Unconfirmed::Unavailable(why)) => {
                 record(login, &Decision::Unavailable(why.clone()));
@@ -297,7 +304,7 @@ impl Core {
             }
             Err(Unconfirmed::Refused(why)) => {
                 record(login, &Decision::Rejected(RefusalCause::Disabled.because(why)));
-                if let Some(ticket) = ticket {
+                if let Some(Holder { ticket, .. }) = holder {
                     self.submit_for(connection, user, PortalStep::EndTicket(ticket.digest)).await?;
                 }
                 Err(PortalRefusal::Unknown)
@@ -310,10 +317,10 @@ impl Core {
         self: &Arc<Self>,
         login: &Login<'_>,
         known: &Arc<User>,
-        ticket: Option<&Ticket>,
+        holder: Option<&Holder>,
         proof: &Proof,
     ) -> Result<AdmittedSession, PortalRefusal> {
-        self.confirm_pass(login, known, ticket, Duration::ZERO).await?;
+        self.confirm_pass(login, known, holder, Duration::ZERO).await?;
 
         // A slow directory must not use up the time for the wait for a slot.
         let login = Login { deadline: Instant::now() + LOGIN_TIME, ..*login };

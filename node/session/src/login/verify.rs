@@ -182,10 +182,6 @@ impl Login<'_> {
             _ if self.has_empty_password() => "the password is empty: a job sends that if none of its keys is taken",
             Credential::Password(_) if !has(|user| user.password_hash.is_some()) => "user has no password",
             Credential::Password(_) => "credential is wrong",
-            // A client tries its bare key before or after such a certificate.
-            _ if has(|user| user.rules.allow_certificates) => {
-                "the key is none of the user's, and no valid certificate came: it may be expired or not yet valid"
-            }
             _ if !has(|user| !user.public_keys.is_empty()) => "user has no public key",
             _ => "credential is wrong: the key is none of the user's",
         }
@@ -194,8 +190,6 @@ impl Login<'_> {
     async fn verify(&self, user: Option<&User>) -> Verdict {
         match self.credential {
             Credential::Password(password) => self.verify_password(user, password).await,
-            // An offered certificate arrives as its bare key, so only the signed request can be checked.
-            Credential::PublicKeyOffer(_) if user.is_some_and(|user| user.rules.allow_certificates) => Verdict::Right,
             // `Login::complete` has the last word on these.
             Credential::Certificate(_) | Credential::Answer(_) => Verdict::Right,
             Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => verify_key(user, key),

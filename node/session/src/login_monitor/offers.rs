@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 
-use super::cause::RefusalReason;
+use super::cause::{RefusalCause, RefusalReason};
 
 /// The most fingerprints that one refusal names.
 const MAX_KEYS: usize = 6;
@@ -18,6 +18,8 @@ pub(crate) struct KeyOffer {
     pub times: usize,
     /// The fingerprints of the first keys that were rejected.
     pub keys: Vec<String>,
+    /// Why the last unusable key or certificate was declined. Clients go on with other keys, which would hide that.
+    pub declined: Option<String>,
 }
 
 impl KeyOffers {
@@ -27,10 +29,19 @@ impl KeyOffers {
 
     pub fn note(&self, username: &str, is_user: bool, why: RefusalReason, key: Option<String>) {
         let mut slot = self.slot();
-        let (times, mut keys) = slot.take().map(|offer| (offer.times, offer.keys)).unwrap_or_default();
+        let (times, mut keys, declined) =
+            slot.take().map(|offer| (offer.times, offer.keys, offer.declined)).unwrap_or_default();
         let is_new = |key: &String| keys.len() < MAX_KEYS && !keys.contains(key);
         keys.extend(key.filter(is_new));
-        *slot = Some(KeyOffer { username: username.to_owned(), is_user, why, times: times + 1, keys });
+        *slot = Some(KeyOffer { username: username.to_owned(), is_user, why, times: times + 1, keys, declined });
+    }
+
+    /// Records an offer that no user could log in with.
+    pub fn note_declined(&self, username: &str, is_user: bool, text: String) {
+        self.note(username, is_user, RefusalCause::NoKeyTaken.because(text.clone()), None);
+        if let Some(offer) = &mut *self.slot() {
+            offer.declined = Some(text);
+        }
     }
 
     /// Forgets the connection's public key offers. Call it once the client sends a password or a signature, because

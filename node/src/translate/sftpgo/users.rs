@@ -66,8 +66,16 @@ fn source(settings: &mut Settings, url_file: &Path, out: &mut Translation) -> Re
 
 /// Names each hook and plugin that decides logins, and returns whether there is one.
 fn has_login_hook(settings: &mut Settings, out: &mut Translation) -> bool {
-    let mut keys = Vec::from(LOGIN_HOOKS.map(|name| format!("data_provider.{name}")));
-    keys.retain(|key| settings.text(key).is_some());
+    let mut keys = Vec::new();
+    let mut programs = Vec::new();
+    for name in LOGIN_HOOKS {
+        let key = format!("data_provider.{name}");
+        let Some(hook) = settings.text(&key) else { continue };
+        if !hook.starts_with("http") {
+            programs.push(key.clone());
+        }
+        keys.push(key);
+    }
 
     for plugin in settings.items("plugins") {
         let key = format!("{plugin}.type");
@@ -77,10 +85,17 @@ fn has_login_hook(settings: &mut Settings, out: &mut Translation) -> bool {
     }
 
     for key in &keys {
-        let remark = format!(
+        let mut remark = format!(
             "before the import, add a [[directory]] with name = {DIRECTORY:?} and after_import = {SOURCE:?}. \
              See docs/import.md"
         );
+
+        if key.contains("external_auth") && programs.contains(key) {
+            remark.push_str(
+                ". SFTPGo accepts a password to which this program prints nothing. Flotilla refuses it, unless you set \
+                 empty_answer_accepts",
+            );
+        }
         out.restriction(key, remark);
     }
     !keys.is_empty()

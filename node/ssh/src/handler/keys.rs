@@ -24,7 +24,7 @@ impl Handler {
     }
 }
 
-/// Converts a certificate whose signatures russh has verified. russh has passed its key as an offer before.
+/// Converts a certificate. russh has verified the authority's signature, and the key has passed as an offer.
 pub(super) fn usable_certificate(certificate: &keys::Certificate) -> Option<Credential> {
     let ours = Certificate {
         line: certificate.to_openssh().ok()?.trim_end().to_owned(),

@@ -10,6 +10,7 @@ use russh::server::{Auth, PublicKeyOffer, Session};
 use russh::{Disconnect, MethodKind, MethodSet};
 use tokio::time::Instant;
 
+use super::keys::usable_certificate;
 use super::{AttemptOutcome, Handler, HandlerError};
 use crate::policy;
 
@@ -113,6 +114,11 @@ impl Handler {
             }
         };
         self.login.signature = Some(offer.algorithm.clone());
+        if let Some(Credential::Certificate(certificate)) = offer.certificate.and_then(usable_certificate) {
+            let is_invited = self.peer.shared.core.invite_certificate(&self.peer.connection, user, &certificate).await;
+            return Ok(if is_invited { Auth::Accept } else { self.rejection() });
+        }
+
         match self.authenticate(user, Credential::PublicKeyOffer(key)).await? {
             AuthOutcome::KeyAcceptable => Ok(Auth::Accept),
             AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::NoGuess => Ok(self.rejection()),

@@ -4,7 +4,8 @@ use super::put_node::unregistered;
 use super::{Scope, validate};
 use crate::command::{AdmitNode, NewNode};
 use crate::event::EventKind;
-use crate::{CommandOutput, Effect, MembershipRefusal as Not, Node, NodeId, Refusal, Reply, Settings};
+use crate::level::SPENT_JOIN_TOKENS;
+use crate::{CommandOutput, Effect, LogTime, MembershipRefusal as Not, Node, NodeId, Refusal, Reply, Settings};
 
 /// The maximum number of nodes. Only a few need to vote. The rest serve sessions as learners.
 pub(crate) const MAX_NODES: usize = 64;
@@ -20,7 +21,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &AdmitNode) -> Reply {
         Some((node, _)) if scope.state.node(*node).is_none_or(|row| row.leaving) => {
             return Err(Not::Removed { node: *node }.into());
         }
-        Some((node, _)) => *node,
+        Some((node, _)) => {
+            check_repetition(scope, &command.node, *node, token.expires)?;
+            *node
+        }
         None if token.expires <= scope.time => return Err(Not::TokenExpired.into()),
         None => new_node(scope, &command.node)?,
     };
@@ -30,6 +34,22 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &AdmitNode) -> Reply {
     scope.effect(Effect::Node(node));
     scope.effect(Effect::Settings);
     Ok(CommandOutput::Admitted { node })
+}
+
+/// Lets a used token only continue an interrupted join. Each answer holds the present cluster key, and a node's public
+/// key is no secret.
+fn check_repetition(scope: &Scope<'_>, asking: &NewNode, node: NodeId, expires: LogTime) -> Result<(), Refusal> {
+    if scope.state.feature_level() < SPENT_JOIN_TOKENS {
+        return Ok(());
+    }
+
+    if !scope.state.node(node).is_some_and(|row| asking.continues_join_of(row)) {
+        return Err(Not::TokenUsed { node }.into());
+    }
+    if expires <= scope.time {
+        return Err(Not::TokenExpired.into());
+    }
+    Ok(())
 }
 
 pub(super) fn with_secret(scope: &mut Scope<'_>, command: &NewNode) -> Reply {

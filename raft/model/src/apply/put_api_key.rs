@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::named::display_name;
-use super::{Scope, tokens, validate};
+use super::{Scope, personal_tokens, tokens, validate};
 use crate::command::{PutApiKey, WriteCondition};
 use crate::event::EventKind;
 use crate::{Admin, CommandOutput, Effect, Person, RecordKind, Refusal, Reply, Token, TokenKind};
@@ -64,7 +64,7 @@ fn write(
         name: Token::api_key_name(&command.id),
         hash,
         permissions: Vec::new(),
-        expires_at: command.expires_at,
+        expires_at: personal_tokens::expiry_after_update(scope, before.as_deref(), command.expires_at),
         kind: TokenKind::ApiKey {
             id: command.id.clone(),
             label: command.label.clone(),

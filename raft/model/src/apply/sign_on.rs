@@ -1,8 +1,11 @@
 //! Issues the tokens of a person who signs on as an admin (protocol rules 27.1 and 27.2).
 
+use std::sync::Arc;
+
+use super::personal_tokens::{self, expiry_for, person_for};
 use super::{Scope, issue_token, make_join_token, put_api_key, put_token, validate};
-use crate::command::SignOnCommand;
-use crate::{Person, Refusal, Reply, TotpOwner};
+use crate::command::{PutToken, SignOnCommand, WriteCondition};
+use crate::{Person, Refusal, Reply, Token, TotpOwner};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &SignOnCommand) -> Reply {
     bounds(command)?;
@@ -15,11 +18,24 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &SignOnCommand) -> Reply {
             }
             issue_token::apply(scope, token, Some(person.clone()))
         }
-        SignOnCommand::PutToken { token, maker } => put_token::apply(scope, token, person_of(scope, maker)?),
-        SignOnCommand::PutApiKey { key, maker } => put_api_key::apply(scope, key, person_of(scope, maker)?),
-        SignOnCommand::MakeJoinToken { token, maker } => {
-            make_join_token::for_person(scope, token, person_of(scope, maker)?)
+        SignOnCommand::PutToken { token, maker } => {
+            let maker = find_maker(scope, maker)?;
+            let token = PutToken { expires_at: expiry_for(scope, &maker, token.expires_at), ..token.clone() };
+            put_token::apply(scope, &token, person_for(scope, &maker))
         }
+        SignOnCommand::PutApiKey { key, maker } => {
+            let maker = find_maker(scope, maker)?;
+            let mut key = key.clone();
+            if key.expected == WriteCondition::Absent {
+                key.expires_at = expiry_for(scope, &maker, key.expires_at);
+            }
+            put_api_key::apply(scope, &key, person_for(scope, &maker))
+        }
+        SignOnCommand::MakeJoinToken { token, maker } => {
+            let maker = find_maker(scope, maker)?;
+            make_join_token::for_person(scope, token, person_for(scope, &maker))
+        }
+        SignOnCommand::KeepToken(command) => personal_tokens::keep(scope, command),
     }
 }
 
@@ -29,6 +45,7 @@ pub(super) fn bounds(command: &SignOnCommand) -> Result<(), Refusal> {
         SignOnCommand::PutToken { token, .. } => put_token::bounds(token),
         SignOnCommand::PutApiKey { key, .. } => put_api_key::bounds(key),
         SignOnCommand::MakeJoinToken { .. } => Ok(()),
+        SignOnCommand::KeepToken(command) => validate::text("name", &command.name, 1, validate::MAX_TEXT),
     }
 }
 
@@ -39,8 +56,7 @@ pub(super) fn check_person(person: &Person) -> Result<(), Refusal> {
 }
 
 /// Refuses a token that was revoked during the request. A leaver could else make a new one behind the revocation.
-fn person_of(scope: &Scope<'_>, maker: &[u8; 32]) -> Result<Option<Person>, Refusal> {
-    let token = scope.state.token_by_hash(maker);
-    let token = token.ok_or_else(|| Refusal::NameNotFound { name: "the caller's token".into() })?;
-    Ok(token.person.clone())
+fn find_maker(scope: &Scope<'_>, maker: &[u8; 32]) -> Result<Arc<Token>, Refusal> {
+    let token = scope.state.token_by_hash(maker).cloned();
+    token.ok_or_else(|| Refusal::NameNotFound { name: "the caller's token".into() })
 }

@@ -1,6 +1,7 @@
 //! Limits and revokes an admin's login tokens and API keys.
 
-use super::Scope;
+use super::{Scope, delete_token};
+use crate::command::DeleteToken;
 use crate::{Name, Token, TokenKind};
 
 /// The maximum number of login tokens per admin. At the limit, the token that expires first is evicted.
@@ -26,6 +27,16 @@ pub(super) fn remove_logins(scope: &mut Scope<'_>, admin: &Name) {
     for (name, _, is_login) in of_admin(scope, admin) {
         if is_login {
             scope.remove::<Token>(&name);
+        }
+    }
+}
+
+/// Removes an admin's own API keys, each with its event.
+pub(super) fn remove_keys(scope: &mut Scope<'_>, admin: &Name) {
+    for (name, _, is_login) in of_admin(scope, admin) {
+        if !is_login {
+            let deletion = DeleteToken { name, expected_revision: None };
+            scope.beside_budget(|scope| delete_token::apply(scope, &deletion)).expect("the key exists");
         }
     }
 }

@@ -12,4 +12,13 @@ pub enum SignOnCommand {
     PutToken { token: PutToken, maker: [u8; 32] },
     PutApiKey { key: PutApiKey, maker: [u8; 32] },
     MakeJoinToken { token: MakeJoinToken, maker: [u8; 32] },
+    KeepToken(KeepToken),
+}
+
+/// Parts a token or an API key from the person who has made it, and gives it a new expiry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeepToken {
+    pub name: String,
+    /// Unix milliseconds. 0 means never.
+    pub expires_at: u64,
 }

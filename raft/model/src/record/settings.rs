@@ -162,6 +162,11 @@ impl Token {
         fields
     }
 
+    /// Returns the person who has made this token, if it is a named token or an API key.
+    pub fn maker(&self) -> Option<&Person> {
+        self.person.as_ref().filter(|_| matches!(self.kind, TokenKind::Standing | TokenKind::ApiKey { .. }))
+    }
+
     /// Returns the admin that the token belongs to.
     pub fn admin(&self) -> Option<&Name> {
         match &self.kind {

@@ -5,19 +5,24 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::extensible::extensible;
 use crate::index::Indices;
-use crate::{HTTP, LoginMethods, State, TotpOwner, User, Username, is_hidden};
+use crate::{HTTP, LoginMethods, Name, State, Token, TotpOwner, User, Username, WallTime, is_hidden};
 
 /// The login method of a session that a sign-on has opened.
 pub const SIGN_ON: &str = "sign-on";
 
 /// A person whose login the identity provider has confirmed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Person {
     /// The value of `name_claim` at the time of the login.
     pub name: String,
     pub identity: Identity,
+    /// In a token that the person has made: the admin as whom the person had signed on. Level 16 did not record it.
+    pub admin: Option<Name>,
 }
+
+extensible!(Person: [name + admin] identity);
 
 /// What a provider never gives to a second person (OpenID Connect Core, 5.7).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,6 +42,9 @@ pub struct Binding {
 }
 
 impl Person {
+    /// The longest life of a token or an API key that a person makes. No provider reports that a person has left.
+    pub const TOKEN_LIFETIME_MS: u64 = 24 * 3_600 * 1_000;
+
     /// The name is part of each event's actor, which has 512 bytes.
     const MAX_NAME_BYTES: usize = 128;
     /// OpenID Connect sets this bound for a subject.
@@ -81,6 +89,12 @@ impl Binding {
 }
 
 impl State {
+    /// Returns the valid tokens and API keys that people made before those had a bound. Jobs may still rely on them.
+    pub fn ending_tokens(&self, now: WallTime) -> impl Iterator<Item = &Arc<Token>> {
+        let is_old = |token: &Token| token.maker().is_some_and(|person| person.admin.is_none());
+        self.tokens().filter(move |token| is_old(token) && token.expires_at > now.0)
+    }
+
     pub fn binding(&self, username: &Username) -> Option<&Arc<Binding>> {
         self.bindings.get(username)
     }

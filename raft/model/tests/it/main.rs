@@ -27,6 +27,7 @@ mod membership;
 mod moves;
 mod once;
 mod pending_files;
+mod personal_tokens;
 mod portal;
 mod portal_setup;
 mod random_run;

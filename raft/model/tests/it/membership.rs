@@ -52,6 +52,21 @@ fn an_expired_token_lets_nobody_in_but_still_answers_whom_it_let_in() {
     );
 }
 
+#[test]
+fn from_level_17_a_used_token_only_continues_an_interrupted_join() {
+    let mut world = newest_world(1);
+    token(&mut world, 7, 60_000);
+    token(&mut world, 8, 2);
+    admit(&mut world, 8, 2).unwrap();
+    admit(&mut world, 7, 3).unwrap();
+
+    assert_eq!(admit(&mut world, 8, 2), not(MembershipRefusal::TokenExpired));
+    assert_eq!(admit(&mut world, 7, 3), Ok(CommandOutput::Admitted { node: NodeId(3) }));
+
+    world.register(3);
+    assert_eq!(admit(&mut world, 7, 3), not(MembershipRefusal::TokenUsed { node: NodeId(3) }));
+}
+
 /// Returns a command that only lets time pass.
 fn put_user_nothing() -> Command {
     Command::DeleteToken(DeleteToken { name: "nobody".into(), expected_revision: None })

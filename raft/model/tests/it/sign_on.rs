@@ -8,7 +8,8 @@ use crate::portal::{demo, is_valid, open_by_ticket, step, ticket, update, with_p
 use crate::world::*;
 
 pub fn person(name: &str, subject: &str) -> Person {
-    Person { name: name.into(), identity: Identity { issuer: "https://id.example".into(), subject: subject.into() } }
+    let identity = Identity { issuer: "https://id.example".into(), subject: subject.into() };
+    Person { name: name.into(), identity, admin: None }
 }
 
 /// Returns a world with the user `demo` and the admin `boss`, and the admin's revision.

@@ -37,6 +37,11 @@ impl JoinSecret {
         JoinSecret(hmac::Key::new(hmac::HMAC_SHA256, bytes))
     }
 
+    /// Returns a value that identifies the secret. It is no proof, because each challenge has 32 bytes.
+    pub fn digest(&self) -> Vec<u8> {
+        self.prove(b"flotilla-join-secret-digest")
+    }
+
     fn prove(&self, challenge: &[u8]) -> Vec<u8> {
         hmac::sign(&self.0, challenge).as_ref().to_vec()
     }

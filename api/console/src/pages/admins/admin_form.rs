@@ -85,8 +85,7 @@ pub fn inputs(form: &Form<'_>, roles: &[(&str, &str)], changed_meanwhile: &[&str
     let status = form.field("status", "State").select(&[("enabled", "Enabled"), ("disabled", "Disabled")]);
     let addresses =
         form.field("allow_list", "Allowed addresses").hint("Networks such as 192.0.2.0/24. Empty allows all.");
-    let label = "API keys that belong to no admin may act as this one. With admin.revoke_as_sftpgo, its own keys need \
-                 this too";
+    let label = "API keys that belong to no admin may act as this one. Turning this off removes its own keys";
     let keys = form.checkbox("allow_api_key_auth", "yes", label);
     html! {
         (with_stored("permissions", permissions::inputs(form)))

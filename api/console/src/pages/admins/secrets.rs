@@ -44,7 +44,7 @@ async fn try_create_token(cx: &Context) -> Outcome {
 
 fn token_page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
     let form = Form::new(values, error);
-    let fields = html! { (shared_inputs(&form)) (permissions::inputs(&form)) };
+    let fields = html! { (shared_inputs(cx, &form)) (permissions::inputs(&form)) };
     let card = form_card(cx, &form, fields, "Create token");
     Page::new("New token", html! { (ui::heading("New token", TOKEN_PURPOSE, "")) (card) }).with_error(error).into()
 }
@@ -72,18 +72,22 @@ fn key_page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
     let form = Form::new(values, error);
     let admin = form.field("admin", "Acts as admin").hint("If empty, it can act as any admin who allows such keys.");
     let fields = html! {
-        (shared_inputs(&form))
+        (shared_inputs(cx, &form))
         div.columns { (admin.text()) (form.field("description", "Description").text()) }
     };
     let card = form_card(cx, &form, fields, "Create API key");
     Page::new("New API key", html! { (ui::heading("New API key", KEY_PURPOSE, "")) (card) }).with_error(error).into()
 }
 
-fn shared_inputs(form: &Form<'_>) -> Html {
+fn shared_inputs(cx: &Context, form: &Form<'_>) -> Html {
+    let hint = match cx.caller.person() {
+        Some(_) => "After a sign-on it ends within 24 hours, unless an operator runs flotilla token keep.",
+        None => "At the end of that day in UTC. Empty is never.",
+    };
     html! {
         div.columns {
             (form.field("name", "Name").autocomplete("off").required().autofocus().text())
-            (form.field("expires_at", "Expires").hint("At the end of that day in UTC. Empty is never.").input("date"))
+            (form.field("expires_at", "Expires").hint(hint).input("date"))
         }
         (ui::hidden([("secret", new_secret().as_str())]))
     }

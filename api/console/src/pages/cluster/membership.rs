@@ -84,6 +84,10 @@ pub async fn remove(cx: Arc<Context>) -> Outcome {
         let node = node?;
         let details = html! {
             p { "The node can come back only with an empty data folder. The cluster key is replaced." }
+            p {
+                "A join secret admits no node afterwards, so give every member a new one. To keep the secret, run "
+                code { "flotilla cluster remove --keep-join-secret" } " instead."
+            }
             @if id == status.view.node {
                 (ui::notice(Tone::Warn, "A node cannot remove itself. Open the console on another node.", ""))
             }
@@ -91,7 +95,7 @@ pub async fn remove(cx: Arc<Context>) -> Outcome {
         let (name_to_type, fields) = (Some(node.name.clone()), vec![("name", node.name.clone())]);
         return Ok(cx.ask(Question { name_to_type, fields, ..question(&status, node, "Remove", details) }));
     }
-    let removal = cx.service.remove_node(&cx.caller, cx.request_id(), id).await?;
+    let removal = cx.service.remove_node(&cx.caller, cx.request_id(), id, false).await?;
     let lease = if removal.gone { "" } else { " Its sessions hold their slots until its lease ends." };
     let notice = cx.changed(&removal.changed, format!("{} is removed.{lease}", cx.form.get("name")));
     Ok(removal.notes.iter().fold(notice, |notice, note| notice.with_warning(&ui::sentence(note))).at(page_url()))

@@ -27,7 +27,7 @@ pub(super) fn of_reports(cx: &Context, facts: &Facts) -> [Finding; 2] {
 }
 
 /// Finds the concerns in the replicated state.
-pub(super) async fn of_records(cx: &Context) -> [Finding; 8] {
+pub(super) async fn of_records(cx: &Context) -> [Finding; 9] {
     tokio::join!(
         restore(cx),
         watched_users(cx),
@@ -36,6 +36,7 @@ pub(super) async fn of_records(cx: &Context) -> [Finding; 8] {
         scans(cx),
         moves(cx),
         wide_blocks(cx),
+        ending_tokens(cx),
         first_step(cx)
     )
     .into()
@@ -63,6 +64,18 @@ async fn wide_blocks(cx: &Context) -> Finding {
         Concern::new(Tone::Warn, title, "Only addresses on the safe list get in from there.", button)
     });
     Ok(blocks.collect())
+}
+
+async fn ending_tokens(cx: &Context) -> Finding {
+    let (state, _) = cx.service.list_tokens(&cx.caller).await?;
+
+    let mut concerns = Vec::new();
+    for token in state.ending_tokens(flotilla_model::WallTime(flotilla_api::clock::wall_ms())) {
+        let title = html! { "The token " b { (ui::text(&token.name)) } " ends on " (ui::day(token.expires_at)) };
+        let detail = html! { "It was made after a sign-on. Replace it, or run " (ui::code("flotilla token keep")) };
+        concerns.push(Concern::new(Tone::Warn, title, detail, ("See the tokens", ui::url("/admins", &[]))));
+    }
+    Ok(concerns)
 }
 
 async fn first_step(cx: &Context) -> Finding {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flotilla_api::service::AppliedChange;
 use flotilla_api::{ApiError, Code, Verb};
+use flotilla_model::command::DeleteUser;
 use flotilla_model::{LogIndex, Status, UserPatch, Username};
 use maud::html;
 
@@ -35,13 +36,29 @@ pub async fn disable(cx: Arc<Context>) -> Outcome {
 pub async fn delete(cx: Arc<Context>) -> Outcome {
     let name = cx.form.get("name");
     if !cx.is_confirmed(Some(name)) {
-        let effect =
-            "Its settings and credentials are deleted for good, also those of a store of its own. Its files stay.";
-        let question = question(&cx, "Delete", effect, &["user", "remove", name]).await?;
-        return Ok(cx.ask(Question { name_to_type: Some(name.to_owned()), ..question }));
+        let mut effect =
+            "Its settings and credentials are deleted for good, also those of a store of its own. Its files stay."
+                .to_owned();
+        let mut command = vec!["user", "remove", name];
+        let mut fields = Vec::new();
+
+        let (state, user) = cx.service.user(&cx.caller, name, false).await?;
+        if let Some(directory) = cx.service.recreating_directory(&state, &user) {
+            effect += &format!(
+                " This does not keep the person out: directory {directory} creates the user again at its next login, \
+                 without one-time codes. Disable the user instead, unless the directory no longer admits it."
+            );
+            command.push("--may-return");
+            fields.push(("may_return", "yes".to_owned()));
+        }
+
+        let question = question(&cx, "Delete", &effect, &command).await?;
+        return Ok(cx.ask(Question { name_to_type: Some(name.to_owned()), fields, ..question }));
     }
-    let (username, revision) = target(&cx)?;
-    match cx.service.delete_user(&cx.caller, cx.request_id(), username, revision).await {
+
+    let (username, expected_revision) = target(&cx)?;
+    let deletion = DeleteUser { username, expected_revision };
+    match cx.service.delete_user(&cx.caller, cx.request_id(), deletion, cx.form.has("may_return")).await {
         Ok(change) => Ok(revoked(&cx, &change, &format!("Deleted {name}. Its files stay.")).at(ui::url("/users", &[]))),
         Err(error) => show_current(&cx, error),
     }

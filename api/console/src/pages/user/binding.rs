@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flotilla_api::service::records::bindings::BindingChange;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{State, User};
 use maud::{Html, html};
@@ -14,12 +15,13 @@ use crate::ui::{self, Form, Tone};
 
 pub fn card(cx: &Context, state: &State, user: &User) -> Html {
     let binding = state.binding(&user.username).map(|row| cx.service.describe_binding(state, row));
-    if !cx.may(Verb::ListBindings) || (binding.is_none() && !cx.service.has_portal_sign_on()) {
+    let can_bind = cx.caller.role().is_none() && cx.service.has_portal_sign_on();
+    if binding.is_none() && !(can_bind && cx.may(Verb::SetBinding)) {
         return Html::default();
     }
 
     let url = ui::url("/user/binding", &[("name", user.username.as_str())]);
-    let link = html! { a href=(url) { "Edit" span.unseen { " sign-on" } } };
+    let link = html! { @if cx.may(Verb::SetBinding) { a href=(url) { "Edit" span.unseen { " sign-on" } } } };
     let content = html! {
         @if let Some(binding) = binding {
             dl.facts.pad {
@@ -41,10 +43,13 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
 }
 
 pub async fn change(cx: Arc<Context>) -> Outcome {
-    let name = (!cx.form.has("remove")).then(|| cx.form.get("name"));
-    let result = if name.is_some() { "The user is bound." } else { "The binding is removed." };
+    let (change, result) = if cx.form.has("remove") {
+        (BindingChange::Remove, "The binding is removed.")
+    } else {
+        (BindingChange::Bind { name: cx.form.get("name"), again: cx.form.has("again") }, "The user is bound.")
+    };
 
-    match cx.service.set_binding(&cx.caller, cx.request_id(), cx.query("name"), name).await {
+    match cx.service.set_binding(&cx.caller, cx.request_id(), cx.query("name"), change).await {
         Ok(change) => Ok(cx.changed(&change, result).at(ui::url("/user", &[("name", cx.query("name"))]))),
         Err(error) => page(&cx, Some(&failure::for_form(error)?)).await,
     }
@@ -55,19 +60,27 @@ async fn page(cx: &Context, error: Option<&ApiError>) -> Outcome {
     let binding = state.binding(&user.username);
     let stored = Fields::from_iter(binding.map(|row| ("name", &row.name)));
     let form = Form::new(if error.is_some() { &cx.form } else { &stored }, error);
+    let may_bind = cx.caller.role().is_none();
 
     let content = html! {
         form.card.narrow.form method="post" action=(cx.visit.target) {
             h1 { "Sign-on for " (ui::text(&user.username)) }
             (form.problem())
-            (form.field("name", "Name at the identity provider").autocomplete("off").autofocus().text())
-            small {
-                "The next person who signs on with this name gets the account."
-                @if binding.is_some() { " The user's logins to the portal end. If a person who has signed on loses it, its links end too." }
+            @if may_bind {
+                (form.field("name", "Name at the identity provider").autocomplete("off").autofocus().text())
+                small {
+                    "The next person who signs on with a new name gets the account."
+                    @if binding.is_some() { " The user's logins to the portal end. If a person who has signed on loses it, its links end too." }
+                }
+                @if binding.is_some_and(|row| row.pin.is_some()) {
+                    (form.checkbox("again", "yes", "Free the account for the next person, even if the name stays"))
+                }
+            } @else {
+                p { "Only an admin without a role can bind a user. Removing a binding ends the user's logins to the portal." }
             }
             (cx.form_tokens())
             div.row {
-                (cx.submit("main", "Bind"))
+                @if may_bind { (cx.submit("main", "Bind")) }
                 @if binding.is_some() { button.button.danger name="remove" value="yes" { "Remove the binding" } }
             }
         }

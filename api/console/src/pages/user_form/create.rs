@@ -91,10 +91,15 @@ async fn parse(cx: &Context) -> Result<(Username, WithSecret<UserSpec>), ApiErro
     if cx.form.has("preset") {
         Preset::parse(cx.form.get("preset"))?.add_to(&mut input.permissions);
     }
-    if input.home_dir.is_empty() && cx.form.has("storage") {
+
+    let has_default_home = input.home_dir.is_empty();
+    if has_default_home && cx.form.has("storage") {
         input.home_dir = home_in_storage(cx, &username)?;
     }
     let spec = cx.service.spec(&username, input).await?;
+    if has_default_home {
+        cx.service.check_default_home(&cx.caller, &username, &spec.record).await?;
+    }
     Ok((username, spec))
 }
 

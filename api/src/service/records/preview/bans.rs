@@ -34,13 +34,14 @@ pub(super) fn compare(before: &State, after: &State, range: Cidr, preview: &mut 
             [before, after].map(|state| state.blocking_range(remote.ip(), protocol).is_some());
         if is_blocked && !was_blocked {
             preview.open_sessions += 1;
+            preview.ending_sessions.push(session.id);
             users.insert(&session.username);
         }
     }
     preview.members = users.len();
     preview.warnings.extend(users.first().map(|first| {
         let others = if users.len() > 1 { format!(" and {} more", users.len() - 1) } else { String::new() };
-        format!("address: sessions of {first}{others} come from there. They continue, but the next login is refused")
+        format!("address: sessions of {first}{others} come from there. The block ends them")
     }));
     vec![ValueChange { field: "list_entry".into(), before: old, after: new, ..Default::default() }]
 }

@@ -11,7 +11,7 @@ use crate::connection::Connection;
 use crate::core::Core;
 use crate::login::verify::{ELECTION_WAIT, Login};
 
-/// Marks the token of a sign-on. No other token has a second dot.
+/// Marks the token of a sign-on.
 pub(super) const MARK: &str = "sign-on.";
 
 impl Core {
@@ -55,11 +55,17 @@ impl Core {
 }
 
 fn bound_user(state: &State, person: &Person) -> Result<Arc<User>, PortalRefusal> {
+    let name = &person.name;
     if let Some(user) = state.binding_of_person(person).and_then(|binding| state.user(&binding.username)) {
+        // A person who has moved to another partner would else land in the former partner's files.
+        if state.binding_of_name(name).is_some_and(|other| other.pin.is_none() && other.username != user.username) {
+            return Err(PortalRefusal::Forbidden(format!(
+                "the name {name} is bound to one user, and this account has signed on as another: one must be unbound"
+            )));
+        }
         return Ok(Arc::clone(user));
     }
 
-    let name = &person.name;
     Err(PortalRefusal::Forbidden(match state.binding_of_name(name) {
         Some(_) => format!("the name {name} is bound, but another account of the identity provider has used it first"),
         None => format!("no user is bound to the name {name}"),

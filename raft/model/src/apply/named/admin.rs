@@ -2,7 +2,8 @@
 
 use super::RecordRules;
 use crate::apply::login::totp;
-use crate::apply::{Scope, tokens, validate};
+use crate::apply::{Scope, personal_tokens, tokens, validate};
+use crate::level::ENDS_API_KEYS;
 use crate::{AdminSpec, Name, Refusal, Role, Status};
 
 impl RecordRules for AdminSpec {
@@ -27,6 +28,17 @@ impl RecordRules for AdminSpec {
     }
 
     fn cascade(scope: &mut Scope<'_>, name: &Name, before: &Self, after: Option<&Self>) {
+        // Only an admin with all permissions makes tokens, so they may hold rights that a lesser one lacks.
+        let makes_tokens = |admin: &Self| admin.status == Status::Enabled && admin.permissions.contains(&"*".into());
+        if !after.is_some_and(makes_tokens) {
+            personal_tokens::end_with_admin(scope, name);
+        }
+
+        let refuses_keys = before.allow_api_key_auth && after.is_some_and(|after| !after.allow_api_key_auth);
+        if refuses_keys && scope.state.feature_level() >= ENDS_API_KEYS {
+            tokens::remove_keys(scope, name);
+        }
+
         match after {
             None => {
                 tokens::remove_all(scope, name);

@@ -3,6 +3,7 @@
 use super::{Change, Writer, applies, authorship, is_from_earlier, reach};
 use crate::apply::root::{self, MAX_NESTED_HOMES};
 use crate::apply::{change_user, validate};
+use crate::level::CLOSED_EMPTY_GROUPS;
 use crate::record::tenancy::HomeChoice;
 use crate::{MemberOf, Membership, Name, RecordKind, Referrer, Refusal, Root, Rule, State, User, UserSpec};
 use crate::{WallTime, merge};
@@ -16,7 +17,8 @@ pub(in crate::apply) fn check_joined(state: &State, role: &Name, joined: &Member
     };
     let is_seen = || state.members_after(&joined.group, None).take(MAX_NESTED_HOMES).any(|user| inherits(user));
     match state.group_spec(&joined.group) {
-        Some(group) if !group.has_settings() => Ok(()),
+        // The user would get all that an operator adds to the group later.
+        Some(group) if !group.has_settings() && state.feature_level() < CLOSED_EMPTY_GROUPS => Ok(()),
         Some(group) if (joined.membership == Membership::Plain || !group.is_active) && is_seen() => Ok(()),
         _ => Err(validate::invalid(
             "groups",

@@ -25,7 +25,8 @@ fn a_tenant_takes_groups_and_mounts_away_but_adds_and_uncovers_none() {
 
     assert_refused(as_tenant(&mut world, mounts(&writable)), "virtual_folders: only an admin without a role");
     assert_refused(as_tenant(&mut world, mounts(&[])), "virtual_folders: only an admin without a role");
-    as_tenant(&mut world, groups(&["label"])).unwrap();
+    assert_refused(as_tenant(&mut world, groups(&["label"])), "groups: only an admin without a role");
+    as_tenant(&mut world, groups(&[])).unwrap();
     as_tenant(&mut world, mounts(&[])).unwrap();
     assert_refused(as_tenant(&mut world, groups(&["second"])), "groups: only an admin without a role");
 }
