@@ -3,9 +3,10 @@
 use anyhow::{Context, Result};
 use flotilla_session::connection::PasswordVersion;
 
-/// OpenLDAP's password policy. Any value but [`FOR_GOOD`] is a lockout after wrong passwords.
+/// OpenLDAP's password policy. A time in [`FOR_GOOD`] is an admin's lock, and a later one follows wrong passwords.
 const LOCKED_SINCE: &str = "pwdAccountLockedTime";
-const FOR_GOOD: &str = "000001010000Z";
+/// The first day of the year 0. Its time has several spellings.
+const FOR_GOOD: &str = "00000101";
 /// 389 Directory Server and FreeIPA.
 const IS_LOCKED: &str = "nsAccountLock";
 /// Active Directory's flags, of which [`DISABLED`] is one.
@@ -28,7 +29,7 @@ pub fn is_locked<'a>(values: impl Fn(&str) -> &'a [String]) -> Result<bool> {
     let flags = flags.with_context(|| format!("the entry's {FLAGS} is no number"))?;
 
     Ok(flags.is_some_and(|flags| flags & DISABLED != 0)
-        || values(LOCKED_SINCE).iter().any(|time| time == FOR_GOOD)
+        || values(LOCKED_SINCE).iter().any(|time| time.starts_with(FOR_GOOD))
         || values(IS_LOCKED).iter().any(|value| value.trim().eq_ignore_ascii_case("true")))
 }
 
@@ -58,7 +59,8 @@ mod tests {
 
     #[test]
     fn only_an_admins_lock_counts() {
-        assert_eq!([FOR_GOOD, "20270104120000Z"].map(|time| locks(LOCKED_SINCE, time)), [Some(true), Some(false)]);
+        let times = ["000001010000Z", "00000101000000Z", "20270104120000Z"];
+        assert_eq!(times.map(|time| locks(LOCKED_SINCE, time)), [Some(true), Some(true), Some(false)]);
         assert_eq!(["TRUE", "true", "false"].map(|it| locks(IS_LOCKED, it)), [Some(true), Some(true), Some(false)]);
 
         // 528 has the flag of a lockout.
