@@ -14,7 +14,7 @@ import pytest
 import requests
 from support.cluster import NO_CLOUD, PROGRAM
 from support.logins import PASSWORD, Console
-from support.processes import Processes, free_port, run, soon
+from support.processes import CommandFailed, Processes, free_port, run, soon
 from support.servers import ok
 
 REPOSITORY = Path(__file__).parents[2]
@@ -175,6 +175,48 @@ def test_the_secret_of_a_removed_node_admits_nobody_until_it_is_changed(founded)
 
     founded.write_private("join.secret", founded.secret)
     assert "a removed node knows this join secret" in founded.refusal("three")
+
+
+@pytest.mark.parametrize("secret_of_one", ["another", "none"])
+def test_a_removal_retires_the_secrets_of_all_members(founded, secret_of_one):
+    for name in ["two", "three"]:
+        assert founded.join(name)[0]
+        founded.serve_ready(name)
+    soon(lambda: sorted(node["role"] for node in founded.status()["nodes"]) == ["leader", "voter", "voter"])
+
+    founded.kill("one")
+    founded.write_private("other.secret", secrets.token_hex(32))
+    founded.configure("one", secret="other.secret")
+    if secret_of_one == "none":
+        file = founded.folder / "one.toml"
+        file.write_text(re.sub(r"\[join\].*?(?=\[\[storage)", "", file.read_text(), flags=re.DOTALL))
+    founded.serve_ready("one")
+
+    founded.lose("three")
+    soon(lambda: founded.cli("one", "cluster", "remove", 3))
+
+    founded.configure("three", contacts=[founded.peers["two"]])
+    assert "a removed node knows this join secret" in founded.refusal("three")
+
+
+def test_a_repeated_removal_retires_a_secret_that_was_kept(founded):
+    assert founded.join("two")[0]
+    founded.lose("two")
+
+    founded.cli("one", "cluster", "remove", 2, "--keep-join-secret")
+    founded.cli("one", "cluster", "remove", 2)
+
+    assert "a removed node knows this join secret" in founded.refusal("two")
+
+
+def test_a_recovery_keeps_the_secret_only_when_it_is_told_to(founded):
+    assert founded.join("two")[0]
+    founded.lose("two")
+    founded.kill("one")
+    recover = [PROGRAM, "cluster", "recover", "--others-are-lost", "--config", founded.folder / "one.toml"]
+
+    pytest.raises(CommandFailed, run, *recover).match("--keep-join-secret")
+    run(*recover, "--keep-join-secret")
 
 
 def test_the_status_and_the_console_name_an_unlisted_member(founded):

@@ -2,7 +2,7 @@
 //! secrets in the Raft log.
 
 mod join_policy;
-mod retired_secrets;
+mod known_secrets;
 #[cfg(test)]
 mod tests;
 
@@ -377,8 +377,8 @@ impl Vault for ClusterAuthority {
         self.distribute_new_key().await.map_err(internal)
     }
 
-    async fn retire_join_secret(&self) -> Result<Option<Command>, VaultError> {
-        self.secret_retirement().await.map_err(internal)
+    async fn retire_join_secrets(&self, node: NodeId, is_kept: bool) -> Result<Option<Command>, VaultError> {
+        self.secret_retirement(node, is_kept).await.map_err(internal)
     }
 
     async fn has_retired_join_secret(&self) -> bool {

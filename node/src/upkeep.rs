@@ -49,6 +49,9 @@ async fn keep_announced(authority: &ClusterAuthority, running: &RunningConfig) {
                 "the node's addresses are not in the log yet"
             );
         }
+        if let Err(error) = list_join_secret(authority).await {
+            tracing::debug!(sender = "node", error = format!("{error:#}"), "the join secret is not in the log yet");
+        }
         sleep(ANNOUNCE_INTERVAL).await;
     }
 }
@@ -89,8 +92,20 @@ async fn announce(authority: &ClusterAuthority, config: &Config) -> Result<()> {
     if known == (&own.name, &own.peer_address, &own.admin_address, &own.sftp_address) {
         return Ok(());
     }
+    submit(authority, Command::PutNode(own)).await
+}
+
+async fn list_join_secret(authority: &ClusterAuthority) -> Result<()> {
+    match authority.secret_listing().await? {
+        Some(listing) => submit(authority, listing).await,
+        None => Ok(()),
+    }
+}
+
+async fn submit(authority: &ClusterAuthority, command: Command) -> Result<()> {
     let id = CommandId::Request(new_request_id());
-    let submitted = authority.handle.submit(id, &format!("node {node}"), Command::PutNode(own), SUBMIT_TIMEOUT).await?;
+    let actor = format!("node {}", authority.handle.node());
+    let submitted = authority.handle.submit(id, &actor, command, SUBMIT_TIMEOUT).await?;
     submitted.reply.map_err(anyhow::Error::from).map(|_| ())
 }
 

@@ -78,6 +78,9 @@ pub enum ClusterCommand {
         /// Confirms that the other nodes are lost and that their data folders will be wiped.
         #[arg(long)]
         others_are_lost: bool,
+        /// Lets the node's present join secret admit nodes. Change it first, if others may have the lost disks.
+        #[arg(long)]
+        keep_join_secret: bool,
     },
     /// Removes a node permanently. The cluster refuses it at once, and never reuses its id.
     ///
@@ -291,6 +294,7 @@ pub(super) fn recover(
     machine: &super::Machine,
     config: &std::path::Path,
     others_are_lost: bool,
+    keep_join_secret: bool,
 ) -> Result<Output, CliError> {
     if !others_are_lost {
         return Err(CliError::usage(
@@ -299,7 +303,8 @@ pub(super) fn recover(
              lost nodes and repeat with --others-are-lost",
         ));
     }
-    let recovered = (machine.recover)(config).map_err(|error| CliError::other(format!("{error:#}")))?;
+    let recovered =
+        (machine.recover)(config, keep_join_secret).map_err(|error| CliError::other(format!("{error:#}")))?;
     let mut output = Output::done(format!(
         "this node is a cluster of one now, with everything up to log index {}; dropped for good: nodes {}",
         recovered.index,

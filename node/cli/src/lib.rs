@@ -224,8 +224,10 @@ async fn execute(command: AdminCommand, globals: Globals, machine: &Machine) -> 
              --key-file FILE",
         ));
     }
-    if let AdminCommand::Cluster(cluster::ClusterCommand::Recover { config, others_are_lost }) = &command {
-        return cluster::recover(machine, config, *others_are_lost);
+    if let AdminCommand::Cluster(cluster::ClusterCommand::Recover { config, others_are_lost, keep_join_secret }) =
+        &command
+    {
+        return cluster::recover(machine, config, *others_are_lost, *keep_join_secret);
     }
     if let AdminCommand::SignOn(sign_on::SignOnCommand::Check { config }) = &command {
         return sign_on::check(machine, config).await;

@@ -9,8 +9,8 @@ use futures::future::BoxFuture;
 pub struct Machine {
     /// Returns the data folder of the installed node.
     pub data_folder: fn() -> Option<PathBuf>,
-    /// Turns the stopped node of a configuration file into a cluster of one.
-    pub recover: fn(&Path) -> Result<Recovery>,
+    /// Turns the stopped node of a configuration file into a cluster of one. A node with a join secret needs `true`.
+    pub recover: fn(&Path, bool) -> Result<Recovery>,
     /// Creates a cluster from a backup, and returns notes for the operator.
     pub restore: fn(&RestoreArgs) -> Result<Vec<String>>,
     /// Tries a restore of a saved state in memory, with the file of its cluster key. Returns the number of secrets.

@@ -20,7 +20,7 @@ use super::{AdminCommand, Globals, Machine, Output, execute, failure};
 
 const NO_NODE: Machine = Machine {
     data_folder: || None,
-    recover: |_| anyhow::bail!("no node"),
+    recover: |_, _| anyhow::bail!("no node"),
     restore: |_| anyhow::bail!("no node"),
     try_restore: |_, _| anyhow::bail!("no node"),
     check_sign_on: |_| Box::pin(async { anyhow::bail!("no node") }),

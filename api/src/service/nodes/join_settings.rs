@@ -7,6 +7,9 @@ use flotilla_auth::text;
 use super::cluster::NodeView;
 use crate::service::Service;
 
+pub(super) const RETIRED_SECRET: &str =
+    "the join secret admits no node, because a removed node knows it: give every member a new one";
+
 /// The part of a node's configuration that concerns joining machines.
 #[derive(Clone, Debug, Default)]
 pub struct JoinSettings {
@@ -56,7 +59,6 @@ impl JoinSettings {
 
 impl Service {
     pub(super) async fn retired_secret_note(&self) -> Option<String> {
-        let text = "the join secret admits no node, because a removed node knows it: give every member a new one";
-        self.vault.as_ref()?.has_retired_join_secret().await.then(|| text.to_owned())
+        self.vault.as_ref()?.has_retired_join_secret().await.then(|| RETIRED_SECRET.to_owned())
     }
 }

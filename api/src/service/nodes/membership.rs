@@ -159,13 +159,13 @@ impl Service {
             self.cluster.transfer(None, TRANSFER_TIMEOUT).await?;
         }
 
-        // The secret goes first, or the node could join again at once. A repeated removal must spare the next secret.
-        if !keeps_join_secret
-            && state.node(node).is_some_and(|row| !row.leaving)
-            && let Some(vault) = &self.vault
-            && let Some(retirement) = vault.retire_join_secret().await?
+        // The secret goes first, or the node could join again at once.
+        let mut has_retired = false;
+        if let Some(vault) = &self.vault
+            && let Some(retirement) = vault.retire_join_secrets(node, keeps_join_secret).await?
         {
             self.change(caller, None, retirement).await?;
+            has_retired = !keeps_join_secret;
         }
 
         let removal = Command::RemoveMember(RemoveMember { node, voters: self.cluster.status().voters });
@@ -175,7 +175,7 @@ impl Service {
                 .to_owned(),
             Err(error) => format!("the cluster key could not be replaced ({error}): run this removal again"),
         }];
-        notes.extend(self.retired_secret_note().await);
+        notes.extend(has_retired.then(|| super::join_settings::RETIRED_SECRET.to_owned()));
         notes.extend(self.known_host_keys(node));
         let gone = self.wait_gone(node).await;
         notes.extend(flotilla_cluster::voter_notes(self.voters_without(node), 0));

@@ -73,9 +73,13 @@ pub trait Vault: Send + Sync + 'static {
     /// A majority of the members must have the key first, because losing it loses the secrets.
     async fn rotate_cluster_key(&self) -> Result<Command, VaultError>;
 
-    /// Returns the Raft command after which this node's join secret admits nobody. Returns `None` if the node has no
-    /// such secret, or if it is retired already.
-    async fn retire_join_secret(&self) -> Result<Option<Command>, VaultError> {
+    /// Returns the Raft command after which no join secret that `node` may know admits anybody. With `is_kept`, the
+    /// command only records that the node knows them. Returns `None` if there is nothing to change.
+    async fn retire_join_secrets(
+        &self,
+        _node: flotilla_model::NodeId,
+        _is_kept: bool,
+    ) -> Result<Option<Command>, VaultError> {
         Ok(None)
     }
 
