@@ -87,8 +87,24 @@ def test_a_new_user_gets_a_removed_users_files_only_by_naming_their_folder(clust
 
     for words in [[], ["--dry-run"]]:
         pytest.raises(CommandFailed, cluster.cli, *add, *words).match("is not empty")
+    if by_group:
+        pytest.raises(CommandFailed, cluster.cli, *add, "--home-dir", f"{home}-new").match("is not empty")
     cluster.cli(*add, "--home-dir", home)
     assert cluster.client(name).listdir() == ["private"]
+
+
+def test_a_new_user_gets_no_removed_users_files_through_a_mount(cluster, create):
+    user = cluster.record()
+    folder = create("folders", mapped_path=str(cluster.files.folder / f"out-{user['username'][1:]}/%username%"))
+    group = create("groups", virtual_folders=[{"name": folder, "virtual_path": "/out"}])
+    user["groups"] = [{"name": group, "type": 2}]
+
+    home = ok(cluster.rest("POST", "users", user)).json()["home_dir"]
+    cluster.client(user["username"]).write("/out/private", b"x")
+    cluster.cli("user", "remove", user["username"])
+
+    assert "is not empty" in cluster.rest("POST", "users", user).text
+    ok(cluster.rest("POST", "users", user | {"home_dir": home}))
 
 
 def test_a_load_refuses_an_unknown_field_inside_a_mount(cluster, create, user):

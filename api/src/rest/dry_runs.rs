@@ -39,12 +39,10 @@ pub(super) async fn preview(
     QueryParams(query): QueryParams<PreviewQuery>,
     JsonBody(body): JsonBody<UserBody>,
 ) -> Answer {
-    let has_default_home = body.home_dir.is_empty();
+    let names_home = !body.home_dir.is_empty();
     let (username, spec, omitted) = super::users::replacement(&service, &username, body).await?;
     if query.create {
-        if has_default_home {
-            service.check_default_home(&caller, &username, &spec.record).await?;
-        }
+        service.check_unused(&caller, &username, &spec.record, names_home).await?;
         return shown(service.preview_creation(&caller, username, spec).await?);
     }
     omitted.require_status()?;

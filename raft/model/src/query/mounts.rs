@@ -18,4 +18,10 @@ impl State {
         let target = self.resolve_mount(&user.username, user.role.as_ref(), mount).ok()?;
         target.root.join(&target.subpath).ok()
     }
+
+    /// Like [`Self::mounted_root`], for a user who may not exist yet. Returns `None` unless the path has the user's name.
+    pub fn personal_root(&self, username: &crate::Username, role: Option<&crate::Name>, mount: &Mount) -> Option<Root> {
+        let target = self.resolve_mount(username, role, mount).ok()?;
+        target.root.join(&target.subpath).ok().filter(|_| target.subpath.contains(username.as_str()))
+    }
 }

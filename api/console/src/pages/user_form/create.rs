@@ -92,14 +92,12 @@ async fn parse(cx: &Context) -> Result<(Username, WithSecret<UserSpec>), ApiErro
         Preset::parse(cx.form.get("preset"))?.add_to(&mut input.permissions);
     }
 
-    let has_default_home = input.home_dir.is_empty();
-    if has_default_home && cx.form.has("storage") {
+    let names_home = !input.home_dir.is_empty();
+    if !names_home && cx.form.has("storage") {
         input.home_dir = home_in_storage(cx, &username)?;
     }
     let spec = cx.service.spec(&username, input).await?;
-    if has_default_home {
-        cx.service.check_default_home(&cx.caller, &username, &spec.record).await?;
-    }
+    cx.service.check_unused(&cx.caller, &username, &spec.record, names_home).await?;
     Ok((username, spec))
 }
 
