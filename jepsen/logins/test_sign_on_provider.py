@@ -96,6 +96,9 @@ def test_the_fields_that_decide_nothing_may_have_any_type(cluster, browser):
     cluster.provider.more_token_fields = {"expires_in": "3599", "scope": ["openid"], "token_type": 1}
     try:
         assert browser.attempt(odd | {"tenant": None}, info=odd | STAFF).status_code == 303
+
+        cluster.provider.more_token_fields = {"access_token": None}
+        assert browser.attempt().status_code == 303
     finally:
         cluster.provider.more_token_fields = {}
 

@@ -298,6 +298,9 @@ def test_a_person_who_moves_to_another_user_does_not_land_in_the_former(cluster,
     "line",
     [
         "USER,#N/A",
+        "USER,,a note",
+        "USER,'ann@acme.example'",
+        "USER,ann@acme.example.",
         "USER,Ann <ann@acme.example>",
         "USER,mailto:ann@acme.example",
         'USER,"ann@acme.example, bob@acme.example"',
@@ -312,6 +315,17 @@ def test_one_bad_line_keeps_a_whole_file_from_binding(cluster, tmp_path, line):
     pytest.raises(CommandFailed, cluster.cli, "sign-on", "bind", "--file", file).match("line 3")
 
     assert not {first.name, second.name} & bindings(cluster).keys()
+
+
+def test_a_file_of_another_encoding_needs_its_name(cluster, tmp_path):
+    user, name = PortalUser(cluster), f"j\u00f6rg-{new_name()}"
+    file = tmp_path / "names.csv"
+    file.write_text(f"{user.name};{name}\n", encoding="windows-1252")
+
+    pytest.raises(CommandFailed, cluster.cli, "sign-on", "bind", "--file", file).match("--encoding windows-1252")
+    cluster.cli("sign-on", "bind", "--file", file, "--encoding", "windows-1252")
+
+    assert cluster.get(f"users/{user.name}")["sign_on"] == name
 
 
 def test_the_console_shows_and_changes_a_binding(cluster, bound):

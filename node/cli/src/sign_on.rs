@@ -38,6 +38,9 @@ pub enum SignOnCommand {
         /// CSV file with a user and a name on each line. All lines are checked before the first change.
         #[arg(long, conflicts_with = "username")]
         file: Option<PathBuf>,
+        /// The file's character encoding, such as windows-1252. Not needed for UTF-8, or with a byte order mark.
+        #[arg(long, requires = "file", conflicts_with = "username")]
+        encoding: Option<String>,
         /// Frees a binding that has this name already, as after a change of the issuer. With --file, it also allows a
         /// new name where somebody has signed on.
         #[arg(long)]
@@ -60,7 +63,9 @@ pub enum SignOnCommand {
 pub(super) async fn run(client: &Client, command: SignOnCommand) -> Result<Output, CliError> {
     match command {
         SignOnCommand::Check { .. } => unreachable!("it needs no client, and is answered before"),
-        SignOnCommand::Bind { file: Some(file), again, .. } => bindings::bind_all(client, &file, again).await,
+        SignOnCommand::Bind { file: Some(file), encoding, again, .. } => {
+            bindings::bind_all(client, &file, encoding, again).await
+        }
         SignOnCommand::Bind { username, name, again, .. } => {
             bindings::bind(client, username.unwrap_or_default(), name.unwrap_or_default(), again).await
         }

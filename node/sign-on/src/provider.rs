@@ -37,8 +37,7 @@ type Discovery = Result<Arc<CoreProviderMetadata>, Refusal>;
 #[derive(Deserialize)]
 struct Tokens {
     id_token: String,
-    #[serde(default)]
-    access_token: String,
+    access_token: Option<String>,
 }
 
 /// A person whose ID token has passed all checks.
@@ -106,7 +105,7 @@ impl Provider {
 
         let (subject, claims) =
             verified.map_err(|why| Cause::NoAnswer.because(format_args!("the ID token is refused: {why}")))?;
-        Ok(Identified { subject, claims, access_token })
+        Ok(Identified { subject, claims, access_token: access_token.unwrap_or_default() })
     }
 
     /// Returns no claims if the provider has no such endpoint. An answer about another subject fails.

@@ -44,9 +44,9 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
 
 /// Returns the cells of a file that needs no header, with their line numbers. The first line chooses the separator.
 /// Comments and Excel's line `sep=` are left out.
-pub fn rows(path: &Path, max_rows: usize) -> Result<Vec<(u64, Vec<String>)>> {
+pub fn rows(path: &Path, encoding: Option<String>, max_rows: usize) -> Result<Vec<(u64, Vec<String>)>> {
     let is_hint = |line: &Result<(u64, String)>| line.as_ref().is_ok_and(|(_, line)| line.starts_with("sep="));
-    let mut lines = file::entries(path, &Mapping::default())?.skip_while(is_hint).peekable();
+    let mut lines = file::entries(path, &Mapping { encoding, ..Mapping::default() })?.skip_while(is_hint).peekable();
     let first = lines.peek().and_then(|line| line.as_ref().ok()).map(|(_, line)| line.as_str()).unwrap_or_default();
     let mut records = Records::new(first.bytes().find(|byte| SEPARATORS.contains(byte)).unwrap_or(b','));
 

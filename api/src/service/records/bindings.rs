@@ -138,13 +138,14 @@ impl Service {
     fn checked_name<'a>(&self, name: &'a str) -> Result<&'a str, ApiError> {
         let is_address = name.split('@').filter(|part| !part.is_empty()).count() == 2
             && !name.contains([' ', '<', '>', ',', ';', '"'])
+            && name.ends_with(char::is_alphanumeric)
             && !name.to_ascii_lowercase().starts_with("mailto:");
 
         let needs_address = name.contains('@') || self.portal_name_claim.as_deref() == Some("email");
         if needs_address && !is_address {
             return Err(ApiError::field("name", format_args!("{name:?} is not one bare mail address")));
         }
-        if name.starts_with(['#', '"']) {
+        if name.starts_with(['#', '"', '\'', '“', '„', '‘']) {
             return Err(ApiError::field("name", format_args!("{name:?} begins with a sign that no name has")));
         }
         Ok(name)

@@ -38,8 +38,14 @@ async fn bind_without_id(client: &Client, request: v1::SetBindingRequest) -> Res
 }
 
 /// Skips the lines that are bound already, unless `again`. A nightly run would else free every binding.
-pub(super) async fn bind_all(client: &Client, path: &Path, again: bool) -> Result<Output, CliError> {
-    let lines = file::read(path).map_err(|why| CliError::usage(format!("--file {}: {why:#}", path.display())))?;
+pub(super) async fn bind_all(
+    client: &Client,
+    path: &Path,
+    encoding: Option<String>,
+    again: bool,
+) -> Result<Output, CliError> {
+    let lines =
+        file::read(path, encoding).map_err(|why| CliError::usage(format!("--file {}: {why:#}", path.display())))?;
     let bound = BTreeMap::from_iter(all(client).await?.into_iter().map(|row| (row.username.clone(), row)));
     let is_new =
         |line: &&Line| again || !bound.get(&line.username).is_some_and(|old| old.name.eq_ignore_ascii_case(&line.name));

@@ -20,15 +20,19 @@ pub(super) struct Line {
     pub name: String,
 }
 
-pub(super) fn read(path: &Path) -> Result<Vec<Line>> {
+pub(super) fn read(path: &Path, encoding: Option<String>) -> Result<Vec<Line>> {
     let mut lines = Vec::new();
     let mut users = BTreeSet::new();
     let mut names = BTreeSet::new();
 
-    for (number, cells) in csv::rows(path, MAX_LINES)? {
+    for (number, cells) in csv::rows(path, encoding, MAX_LINES)? {
         // A space before a quotation mark makes the marks part of the cell.
-        let cells = cells.iter().map(|cell| cell.trim_matches('"').trim());
-        let [username, name] = match Vec::from_iter(cells.filter(|cell| !cell.is_empty()))[..] {
+        let mut cells = Vec::from_iter(cells.iter().map(|cell| cell.trim_matches('"').trim()));
+        while cells.last() == Some(&"") {
+            cells.pop();
+        }
+
+        let [username, name] = match cells[..] {
             [] => continue,
             [username, name] if lines.is_empty() && is_heading(username) && is_heading(name) => continue,
             [username, name] => [username, name],
@@ -59,7 +63,7 @@ mod tests {
     fn parse(text: &str) -> Result<Vec<[String; 2]>> {
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(&file, text)?;
-        Ok(read(file.path())?.into_iter().map(|line| [line.username, line.name]).collect())
+        Ok(read(file.path(), None)?.into_iter().map(|line| [line.username, line.name]).collect())
     }
 
     #[test]
@@ -84,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_doubtful_line_refuses_the_whole_file() {
-        for text in ["a,x\nb", "a,x,y", "a x", "a,x\na,y", "a,x\nb,X", "a,\"x"] {
+        for text in ["a,x\nb", "a,x,y", "a,,y", ",a", "a x", "a,x\na,y", "a,x\nb,X", "a,\"x"] {
             assert!(parse(text).is_err(), "{text:?}");
         }
     }
