@@ -165,6 +165,7 @@ pub struct Service {
     /// The `name_claim` of the portal's sign-on, if the node has one.
     portal_name_claim: Option<String>,
     min_password_length: usize,
+    /// Whether an admin's own API keys need `allow_api_key_auth` too.
     has_strict_api_keys: bool,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
@@ -212,7 +213,6 @@ impl Service {
         Service { min_password_length, ..self }
     }
 
-    /// Sets whether an admin's own API keys need `allow_api_key_auth` too.
     pub fn with_strict_api_keys(self, has_strict_api_keys: bool) -> Service {
         Service { has_strict_api_keys, ..self }
     }

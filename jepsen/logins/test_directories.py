@@ -148,6 +148,18 @@ def test_an_empty_answer_leaves_a_key_to_the_stored_keys(nodes, name, other_key,
     pytest.raises(paramiko.AuthenticationException, nodes.client, name)
 
 
+def test_the_manuals_line_accepts_a_password_and_no_strangers_key(nodes, name, other_key):
+    user = SimpleNamespace(cluster=nodes, name=name)
+    nodes.says("auth-program", name, json.dumps(whole(name, public_keys=[nodes.public_key])))
+    assert attempt(nodes, name) == ACCEPTED
+
+    manual = (Path(__file__).parents[2] / "docs/directories.md").read_text()
+    nodes.script("auth-program", name, re.search(r"### An empty answer.*?```sh\n(.*?)```", manual, re.DOTALL)[1])
+
+    assert attempt(nodes, name) == ACCEPTED and openssh(user, "PasswordAuthentication=no")
+    assert not openssh(user, "PasswordAuthentication=no", key=other_key)
+
+
 @pytest.mark.parametrize(("directory", "steps"), SCRIPTS)
 def test_each_answer_of_a_hook_has_its_effect(nodes, name, other_key, directory, steps):
     seen = play(nodes, directory, name, steps, other_key)

@@ -145,6 +145,15 @@ def test_a_persons_token_ends_within_a_day_and_with_its_admin(node, stack, kind,
     assert all(0 < end <= time.time() + 86_400 for end in ends)
 
 
+def test_a_leaver_of_the_primary_group_is_refused_although_it_is_in_other_groups(node):
+    account = InLdap(node)
+    assert account.log_in() == ACCEPTED
+
+    modify(node.ldap, "cn=certificates,o=test", "delete", "member", account.dn)
+
+    assert account.log_in() == REFUSED
+
+
 def test_a_new_password_in_ldap_ends_only_the_logins_of_the_old_one(node, stack):
     account = InLdap(node)
     has_old_token, has_key_session = (WAYS[way].prepare(account, stack) for way in ["token", "session by key"])

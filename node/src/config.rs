@@ -195,7 +195,8 @@ pub struct AdminSection {
     pub listen: SocketAddr,
     /// The minimum number of characters in a new user or admin password. Hashes and imports are not checked.
     pub min_password_length: usize,
-    /// Takes only `true`. An admin's own API keys then work only while it has `allow_api_key_auth`, as in SFTPGo.
+    /// With `true`, an admin's own API keys need its `allow_api_key_auth`, as in SFTPGo. Without the key, they work until
+    /// that option is turned off. `false` is refused.
     pub revoke_as_sftpgo: Option<bool>,
     /// Serves the web console at `/web/admin`.
     pub console: bool,

@@ -216,8 +216,21 @@ impl DirectorySection {
     }
 
     /// Returns whether the section has groups, and gives none of them to all users.
-    pub fn has_only_mapped_groups(&self) -> bool {
+    pub(super) fn has_only_mapped_groups(&self) -> bool {
         !self.groups.is_empty() && self.groups.iter().all(|group| group.member_of.is_some())
+    }
+
+    /// Returns the DNs of which a person must be a member of one, or none if everybody is admitted.
+    pub fn admitting_groups(&self) -> Vec<String> {
+        let requires_group = self.ldap.as_ref().is_some_and(|ldap| ldap.require_group == Some(true));
+        if !requires_group && !self.has_only_mapped_groups() {
+            return Vec::new();
+        }
+
+        // Only a primary group sets the quota and the permissions for `/`. Its leaver would get all of them.
+        let needs_primary = self.has_only_mapped_groups() && self.groups.iter().any(|group| group.primary);
+        let admitting = self.groups.iter().filter(|group| group.primary || !needs_primary);
+        admitting.filter_map(|group| group.member_of.clone()).collect()
     }
 
     pub(super) fn has_hook_for_keys(&self) -> bool {

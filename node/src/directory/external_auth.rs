@@ -59,7 +59,8 @@ impl Source for ExternalAuth {
                 let accepts_passwords = self.empty_answer_accepts || matches!(self.hook, Hook::Url(_));
                 ensure!(
                     accepts_passwords || !is_password(question),
-                    "the program's answer to a password is empty: let it print the user, or set empty_answer_accepts"
+                    "the program's answer to a password is empty: let it print the user for a right password and not \
+                     for a key, or set empty_answer_accepts"
                 );
 
                 let answer = of_hook(question.username, json!({}))?;

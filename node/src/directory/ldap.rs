@@ -45,8 +45,8 @@ pub struct LdapServer {
     tls: Arc<ClientConfig>,
     bind_password: String,
     groups: Vec<GroupMapping>,
-    /// Whether a user must match a `member_of`.
-    needs_mapped_group: bool,
+    /// The DNs of which a user must be a member of one. Without any, all users are admitted.
+    admitting_groups: Vec<String>,
 }
 
 #[async_trait]
@@ -96,10 +96,9 @@ impl LdapServer {
         };
         let replicas = Replicas::new(directory, &section);
 
-        // A user who joins none of the groups would get all permissions and no quota.
-        let needs_mapped_group = directory.has_only_mapped_groups() || section.require_group == Some(true);
+        let admitting_groups = directory.admitting_groups();
         let groups = directory.groups.clone();
-        Ok(LdapServer { section, replicas, tls: Arc::new(tls), bind_password, groups, needs_mapped_group })
+        Ok(LdapServer { section, replicas, tls: Arc::new(tls), bind_password, groups, admitting_groups })
     }
 
     async fn converse(&self, url: &str, question: &Question<'_>) -> Result<Reply> {
@@ -153,8 +152,12 @@ impl LdapServer {
             }
             memberships.ask_groups(ldap, &entry.dn, names).await?;
         }
-        if self.needs_mapped_group && memberships.matched.is_empty() {
-            return Ok(Reply::No(if memberships.undecided.is_empty() {
+
+        let is_admitted = self.admitting_groups.iter().any(|dn| memberships.matched.contains(&dn.as_str()));
+        if !is_admitted && !self.admitting_groups.is_empty() {
+            return Ok(Reply::No(if !memberships.matched.is_empty() {
+                "knows the user, but no member_of of a primary group matches"
+            } else if memberships.undecided.is_empty() {
                 "knows the user, but no member_of matches"
             } else {
                 "knows the user, but no member_of matches, and the server does not show all of those groups"

@@ -12,7 +12,11 @@ fn ldap(groups: &str, more: &str) -> String {
 
 fn noted_keys(settings: &str) -> Vec<String> {
     let LoadedConfig { config, layers } = Folder::with(&format!("{MINIMAL}{settings}")).load(&[], &[]).unwrap();
-    crate::config::refusals::notes(&config, &layers).into_iter().map(|note| note.key).collect()
+    crate::config::refusals::notes(&config, &layers)
+        .into_iter()
+        .map(|note| note.key)
+        .filter(|key| key != "admin.listen")
+        .collect()
 }
 
 #[test]

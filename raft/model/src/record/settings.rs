@@ -162,7 +162,7 @@ impl Token {
         fields
     }
 
-    /// Returns the person who has made this token, if it is a named token or an API key.
+    /// Returns the person who has made this token. A login has none, because it stands for the person and ends by itself.
     pub fn maker(&self) -> Option<&Person> {
         self.person.as_ref().filter(|_| matches!(self.kind, TokenKind::Standing | TokenKind::ApiKey { .. }))
     }

@@ -17,7 +17,7 @@ pub(in crate::apply) fn check_joined(state: &State, role: &Name, joined: &Member
     };
     let is_seen = || state.members_after(&joined.group, None).take(MAX_NESTED_HOMES).any(|user| inherits(user));
     match state.group_spec(&joined.group) {
-        // The user would get all that an operator adds to the group later.
+        // Old logs hold such joins. Later ones are refused, because the user would get all that the group gains.
         Some(group) if !group.has_settings() && state.feature_level() < CLOSED_EMPTY_GROUPS => Ok(()),
         Some(group) if (joined.membership == Membership::Plain || !group.is_active) && is_seen() => Ok(()),
         _ => Err(validate::invalid(
