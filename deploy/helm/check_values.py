@@ -80,7 +80,8 @@ def every_value_is_known_and_no_other() -> None:
 
 def a_misspelled_restriction_is_refused_and_other_unknown_values_are_named() -> None:
     for value in MISSPELLED:
-        assert value.partition("=")[0].rpartition(".")[2] in refusal("--set", f"networkPolicy.enabled=false,{value}"), value
+        key = value.partition("=")[0].rpartition(".")[2]
+        assert key in refusal("--set", f"networkPolicy.enabled=false,{value}"), value
 
     for value in ["replica=5", "sftp.service.nodePort=30022", "networkPolicy.enable=false", "resource.cpu=1"]:
         assert f"WARNING: the value {value.partition('=')[0]} is unknown" in helm("--set", value).stdout, value

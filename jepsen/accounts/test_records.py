@@ -85,7 +85,8 @@ def test_a_put_keeps_the_additions_that_it_omits_and_clears_those_that_it_names(
 
     def write(method, path, filters, mounted):
         settings = {"total_data_transfer": 5, "filters": filters, "permissions": {"/": ["*"]}}
-        body = {"username": name, "status": 1} | settings if kind == "users" else {"name": name, "user_settings": settings}
+        user = {"username": name, "status": 1} | settings
+        body = user if kind == "users" else {"name": name, "user_settings": settings}
         ok(cluster.rest(method, path, body | {"virtual_folders": [mounted]}))
         shown = cluster.get(f"{kind}/{name}")
         filters, (mounted,) = shown.get("user_settings", shown)["filters"], shown["virtual_folders"]

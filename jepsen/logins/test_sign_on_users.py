@@ -276,7 +276,8 @@ def test_a_tenant_sees_and_removes_only_its_own_bindings_and_makes_none(cluster,
     assert user.person in console.page(f"user?name={user.name}")
     assert "can still sign on" in call("PUT", f"users/{user.name}/password", {"password": new_name()}).text
 
-    assert [call("PUT", f"users/{user.name}/binding", {"name": name}).status_code for name in ["a", user.person]] == [403] * 2
+    for name in ["a", user.person]:
+        assert call("PUT", f"users/{user.name}/binding", {"name": name}).status_code == 403
     assert call("DELETE", f"users/{other.name}/binding").status_code == 404
     ok(call("DELETE", f"users/{user.name}/binding"))
     assert not browser.is_in() and other.name in bindings(cluster)
