@@ -79,7 +79,7 @@ def test_a_new_user_gets_a_removed_users_files_only_by_naming_their_folder(clust
     home = cluster.files.folder / name
     if by_group:
         home = cluster.files.folder / "members" / name
-        add += ["--group", create("groups", user_settings={"home_dir": str(home.with_name("%username%"))})]
+        add += ["--primary-group", create("groups", user_settings={"home_dir": str(home.with_name("%username%"))})]
 
     cluster.cli(*add)
     cluster.client(name).write("private", b"x")

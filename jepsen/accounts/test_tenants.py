@@ -27,7 +27,7 @@ def test_a_former_home_goes_to_another_role_only_while_it_is_empty(cluster, crea
 
     assert tenant.rest("POST", "users", cluster.record(username=claim["username"])).status_code == 403
     assert "is not empty" in cluster.rest("POST", "users", member | {"role": tenant.role}).text
-    confirmed = member | {"role": tenant.role, "home_dir": f"{claim['home_dir']}/other"}
+    confirmed = member | {"role": tenant.role, "home_dir": f"{claim['home_dir']}/{member['username']}"}
     assert "former home" in cluster.rest("POST", "users", confirmed).text
 
 

@@ -94,6 +94,8 @@ class Judge:
             return "the entry is locked"
         if not account.ldap_groups & self.mapped_groups:
             return "no group matches"
+        if "staff" in self.mapped_groups - account.ldap_groups:
+            return "the primary group does not match"
         if "ldap-group" in self.mapped_groups - self.ldap_groups:
             return "LDAP lacks a group that restricts, and is not optional"
         return None if account.exists else self.why_nobody_is_created

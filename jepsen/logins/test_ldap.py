@@ -167,9 +167,10 @@ def test_a_new_entry_gets_an_old_name_only_from_an_admin(node, ldap, name):
 
 def test_a_record_without_a_link_goes_to_the_entry_that_had_it(node, ldap, name):
     def entry(typed):
-        """Adds an entry without an id, and the user that an import would give it."""
+        """Adds an entry without an id, and a user that belongs to its directory."""
         dn = ldap.person(typed, f"host: {typed}", below=BASE)
         ok(node.rest("POST", "users", node.record(username=typed, filters={"checked_by": "more"})))
+        node.cli("directory", "reset", typed)
         assert attempt(node, typed) == UNAVAILABLE and "shows no id" in node.check(typed)["reason"]
 
         home = Path(node.get(f"users/{typed}")["home_dir"])

@@ -163,7 +163,7 @@ def test_no_source_undoes_what_another_has_said(begin, seed):
     for name, account in story.accounts.items():
         if account.is_locked:
             story.set_locked(name, False)
-        if not account.ldap_groups:
+        if "staff" not in account.ldap_groups:
             story.set_member(name, "staff", True)
         if account.closed_by:
             story.log_in(name)
@@ -222,14 +222,14 @@ def test_a_login_undoes_nothing_that_a_round_or_an_admin_has_said(story):
 def test_a_missing_group_matches_nobody_and_a_lost_mapping_gives_nothing(begin):
     story = begin()
     story.add_person("stranger")
-    story.add_person("reader", "share")
+    story.add_person("reader", "staff", "share")
     story.add_person("member", "staff", "ldap-group")
     story.write_row("member", gives=["table-group"])
     story.run_round()
     assert story.log_in("reader") == {"share"}
 
     story.delete_ldap_group("share")
-    assert story.log_in("stranger") is None and story.log_in("reader") is None
+    assert story.log_in("stranger") is None and story.log_in("reader") == set()
     assert story.log_in("member") == {"table-group", "ldap-group"}
 
     story.map_groups("staff")

@@ -119,7 +119,7 @@ def test_a_setup_needs_the_portals_right_for_it(user_with):
 
 def test_a_setup_that_cannot_be_finished_is_refused_or_named(user):
     demand(user, "--password")
-    closed = {"permissions": {"/": ["*"]}, "filters": {"portal": ["all"], "denied_protocols": ["HTTP"]}}
+    closed = {"status": 1, "permissions": {"/": ["*"]}, "filters": {"portal": ["all"], "denied_protocols": ["HTTP"]}}
 
     assert "cannot be finished" in ok(user.cluster.rest("PUT", f"users/{user.name}", closed)).text
     with pytest.raises(CommandFailed, match="HTTP is denied"):
