@@ -114,12 +114,16 @@ def founded(machines):
     return machines
 
 
-def test_two_nodes_join_and_only_the_history_tells_of_the_secret(founded):
+def grow_to_three(founded):
     for name in ["two", "three"]:
         assert founded.join(name)[0]
         founded.serve_ready(name)
 
     soon(lambda: sorted(node["role"] for node in founded.status()["nodes"]) == ["leader", "voter", "voter"])
+
+
+def test_two_nodes_join_and_only_the_history_tells_of_the_secret(founded):
+    grow_to_three(founded)
     history = founded.cli("three", "events", "--limit", "1000")
     assert all(f"join of {name} with the secret from 127.0.0.1" in history for name in ["two", "three"])
 
@@ -160,7 +164,7 @@ def test_a_members_name_is_free_only_after_its_removal(founded):
 
 def test_the_secret_of_a_removed_node_admits_nobody_until_it_is_changed(founded):
     assert founded.join("two")[0]
-    founded.lose("two")
+    shutil.rmtree(founded.folder / "two")
     founded.cli("one", "cluster", "remove", 2)
 
     for name in ["two", "three"]:
@@ -179,10 +183,7 @@ def test_the_secret_of_a_removed_node_admits_nobody_until_it_is_changed(founded)
 
 @pytest.mark.parametrize("secret_of_one", ["another", "none"])
 def test_a_removal_retires_the_secrets_of_all_members(founded, secret_of_one):
-    for name in ["two", "three"]:
-        assert founded.join(name)[0]
-        founded.serve_ready(name)
-    soon(lambda: sorted(node["role"] for node in founded.status()["nodes"]) == ["leader", "voter", "voter"])
+    grow_to_three(founded)
 
     founded.kill("one")
     founded.write_private("other.secret", secrets.token_hex(32))
@@ -201,7 +202,7 @@ def test_a_removal_retires_the_secrets_of_all_members(founded, secret_of_one):
 
 def test_a_repeated_removal_retires_a_secret_that_was_kept(founded):
     assert founded.join("two")[0]
-    founded.lose("two")
+    shutil.rmtree(founded.folder / "two")
 
     founded.cli("one", "cluster", "remove", 2, "--keep-join-secret")
     founded.cli("one", "cluster", "remove", 2)
@@ -210,9 +211,9 @@ def test_a_repeated_removal_retires_a_secret_that_was_kept(founded):
 
 
 def test_a_recovery_keeps_the_secret_only_when_it_is_told_to(founded):
-    assert founded.join("two")[0]
-    founded.lose("two")
-    founded.kill("one")
+    grow_to_three(founded)
+    for name in NAMES:
+        founded.kill(name)
     recover = [PROGRAM, "cluster", "recover", "--others-are-lost", "--config", founded.folder / "one.toml"]
 
     pytest.raises(CommandFailed, run, *recover).match("--keep-join-secret")
