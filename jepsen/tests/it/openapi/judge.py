@@ -162,7 +162,7 @@ expect(200, "PUT", f"/apikeys/{key}", "/apikeys/{id}", body=read)
 expect(200, "DELETE", f"/apikeys/{key}", "/apikeys/{id}")
 expect(200, "GET", "/quotas/users/one/usage", "/quotas/users/{username}/usage")
 expect(200, "POST", "/users/one/folders", "/users/{username}/folders")
-expect(200, "POST", "/users/one/preview", "/users/{username}/preview", body=kinds["users"][1])
+expect(200, "POST", "/users/one/preview", "/users/{username}/preview", body=kinds["users"][1] | {"status": 1})
 for kind in "groups", "folders":
     expect(200, "POST", f"/{kind}/new/preview?create=true", f"/{kind}/{{name}}/preview", body={"name": "new"})
 expect(200, "POST", "/iplists/2/192.0.2.9/preview", "/iplists/{type}/{ipornet}/preview", body={"mode": 2})

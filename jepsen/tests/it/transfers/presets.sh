@@ -31,7 +31,7 @@ sftp plain@n1 'mkdir own'
 mkdir "$FILES/blocked" outside
 cp f "$FILES/blocked/in"
 ln -s "$PWD/outside" "$FILES/blocked/link"
-refused 'is created.*/in: is not a directory; /link' add blocked --make-folders \
+refused 'is created.*/in: is not a directory; /link' add blocked --make-folders --home-dir "$FILES/blocked" \
   --permission /=list --permission /in=upload --permission /link/d=list --permission /out=list
 cmp f "$FILES/blocked/in"
 fails test -e outside/d
