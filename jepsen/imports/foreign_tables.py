@@ -10,7 +10,8 @@ from collections import Counter
 from databases import Sqlite, insert
 
 ALPHABETS = [string.ascii_lowercase, "абвгдежзиклмнопрст", "αβγδεζηθικλμ", "开关停用启账户锁定", "ابتثجحخدذر"]
-STATE_NAMES = ["estado", "access", "tila", "durum", "状態", "last_word", "plan_id", "created_as", "a, b", "-l'état"]
+NAMED_AS_STATES = ["estado", "状態", "-l'état"]
+STATE_NAMES = [*NAMED_AS_STATES, "access", "tila", "durum", "last_word", "plan_id", "created_as", "a, b"]
 STATES = [("ACTIVO", "INACTIVO"), ("full", "read-only"), ("有効", "無効"), ("सक्रिय", "निष्क्रिय"), ("7", "12")]
 START_NAMES = ["valid_from", "LockoutEnd", "locked_until", "gesperrt_bis", "gültig_ab", "ban_expires", "desde"]
 SECRET_NAMES = ["old_password", "Kennwort", "contraseña", "пароль", "密码", "api_token", "PIN"]
@@ -59,9 +60,7 @@ class Table:
         make = self.random.choice(makers)
         name = self.name(SECRET_NAMES)
         spreads = [[make() for _ in self.users], [make()] * len(self.users), self.only_first(make())]
-        # Only a column's name tells a few repeated words from states.
-        if make != self.word or name in SECRET_NAMES:
-            spreads.append(self.random.choices([make(), make()], k=len(self.users)))
+        spreads.append(self.random.choices([make(), make()], k=len(self.users)))
 
         self.add(name, self.random.choice(spreads))
         self.secrets.update(filter(None, self.unused[name]))

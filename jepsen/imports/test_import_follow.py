@@ -58,9 +58,9 @@ def node(database, tmp_path_factory):
 
 @pytest.mark.parametrize("database", [Sqlite, Postgres, MariaDb], indirect=True)
 def test_a_lookup_finds_exactly_the_named_row(database):
-    def look_up(name):
+    def look_up(name, *options):
         user = {"SFTPGO_LOGIND_USER": json.dumps({"id": 0, "username": name})}
-        return run(PROGRAM, "import", "lookup", *database.options, env=os.environ | user)
+        return run(PROGRAM, "import", "lookup", *database.options, *options, env=os.environ | user)
 
     database.sql(person("zoë o'hara", quota_mb=3, expires="2100-01-01", enabled=0) + person("twin") * 2)
     found = json.loads(look_up("zoë o'hara"))
@@ -72,7 +72,9 @@ def test_a_lookup_finds_exactly_the_named_row(database):
 
     database.sql("DROP VIEW sftp; ALTER TABLE people ADD vigente int DEFAULT 1")
     database.sql("CREATE VIEW sftp AS SELECT * FROM people")
-    assert json.loads(look_up("zoë o'hara")) == found
+    with pytest.raises(CommandFailed, match="name it in --harmless"):
+        look_up("zoë o'hara")
+    assert json.loads(look_up("zoë o'hara", "--harmless=vigente")) == found
     database.sql(person("closed", vigente=0))
     with pytest.raises(CommandFailed, match="looks like a status"):
         look_up("closed")

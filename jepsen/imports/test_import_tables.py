@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from databases import MariaDb, Sqlite
-from foreign_tables import PASSWORD, Table, as_csv, from_script
+from foreign_tables import NAMED_AS_STATES, PASSWORD, Table, as_csv, from_script
 from sftpgo_source import Sftpgo
 from support.cluster import PROGRAM
 from support.cluster import Client as SftpClient
@@ -269,32 +269,30 @@ def test_no_column_is_dropped_in_silence_and_no_secret_is_shown(cluster, plan, t
     assert f"expiration_date={table.start}" not in stopped
 
     answers = offered("--without", stopped)
-    text = plan(*words, *answers)
-    data = plan(*words, *answers, "-o", "json").stdout
+    text = plan(*words, *answers, code=4)
     for column in table.unused:
         assert column in answers or column in text.stderr
-    shown = {column["name"]: column["values"] for column in json.loads(data)["unused_values"]}
-    if table.state not in answers:
-        assert shown[table.state] == table.counts
-        assert all(f'"{value}" ({count})' in text.stdout for value, count in table.counts.items())
+    if table.state in NAMED_AS_STATES and table.state not in answers:
+        assert all(f'"{value}" ({count})' in text.stderr for value, count in table.counts.items())
 
-    said = [stopped, text.stdout, text.stderr, data, plan(*words, "--suggest").stdout]
+    answers += offered("--harmless", text.stderr)
+    done = plan(*words, *answers)
+    data = plan(*words, *answers, "-o", "json").stdout
+    said = [stopped, text.stderr, done.stdout, done.stderr, data, plan(*words, "--suggest").stdout]
     said.append(next(tmp_path.glob("*.plan")).read_text())
     assert [secret for secret in table.secrets if re.search(rf"\b{re.escape(secret)}", " ".join(said))] == []
 
     (tmp_path / "map").write_text(f'fields.status = {{ column = "{table.state}", yes = ["{table.open}"] }}')
-    answers += offered("--harmless", text.stderr)
     assert "warning" not in plan(*words, *answers, *PORTAL, "--map", "map", "--apply").stderr
     assert [logs_in(cluster, name, PASSWORD) for name in table.users[:2]] == [False, True]
 
 
 def test_a_name_that_suggests_a_secret_hides_words_and_dates(plan, tmp_path):
     rows = [
-        {"login": f"s{at}", "password": "", "ftppass": word, "pwd2": word, "secret_answer": "12.03.1980", "tila": word}
+        {"login": f"s{at}", "password": "", "ftppass": word, "pwd2": word, "secret_answer": "12.03.1980", "estado": word}
         for at, word in enumerate(["Sommer", "Sommer", "Tiger"])
     ]
-    columns = json.loads(plan(*as_csv(tmp_path, rows), "-o", "json").stdout)["unused_values"]
-    assert [column["name"] for column in columns if column["values"]] == ["tila"]
+    assert re.findall(r'(\w+): "', plan(*as_csv(tmp_path, rows), code=4).stderr) == ["estado"]
 
 
 def test_no_hash_of_an_unknown_kind_becomes_a_password_in_silence(plan, tmp_path):
@@ -315,19 +313,28 @@ def test_a_long_password_is_refused_by_its_length(plan, tmp_path):
     assert "longer than 8192 bytes" in plan(*as_csv(tmp_path, rows), code=4).stdout
 
 
-def test_a_terminal_is_asked_once(cluster, plan, tmp_path):
+def test_a_column_without_a_name_stops_a_plan_by_its_number(plan, tmp_path):
     (tmp_path / "old.csv").write_text("login,estado,baja,\nana,ACTIVO,\neva,INACTIVO,2020-01-01,n\n")
+
+    stopped = plan("csv", "old.csv", code=4).stderr
+
+    assert all(part in stopped for part in ['"INACTIVO" (1)', "#4", "baja"])
+    plan("csv", "old.csv", *offered("--harmless", stopped))
+
+
+def test_a_terminal_is_asked_once(cluster, plan, tmp_path):
+    (tmp_path / "old.csv").write_text("login,password,ipaccess\nana,tIPfkZoSFpA/w,*\neva,,\n")
     for answer, code in [(b"\n", 1), (b"y\n", 0)]:
         keyboard, terminal = os.openpty()
         os.write(keyboard, answer)
-        plan("csv", "old.csv", "--apply", "--skip-refused", code=code, stdin=terminal, stderr=terminal)
+        plan("csv", "old.csv", "--apply", "--password-format=des", code=code, stdin=terminal, stderr=terminal)
         os.write(terminal, b"END\n")
         with open(keyboard) as lines:
             screen = "".join(itertools.takewhile(lambda line: "END" not in line, lines))
         os.close(terminal)
 
         assert screen.count("[y/N]") == 1
-        assert all(part in screen for part in ['"INACTIVO" (1)', "#4", "baja"]), screen
+        assert all(part in screen for part in ["is empty for eva", "DES hash"]), screen
         assert cluster.rest("GET", "users/eva").ok == (code == 0)
 
 
@@ -366,7 +373,7 @@ def test_guacamoles_first_user_logs_in(cluster, plan, tmp_path):
         INSERT INTO t VALUES ('raw', x'{digest}', x'{salt}'), ('exported', '\\x{digest}', '\\x{salt.lower()}'),
         ('unsalted', x'{hashlib.sha256(b"guacadmin").hexdigest()}', NULL)"""
     words = [*from_script(tmp_path, script), *PORTAL, "--password-format", "sha256", "--skip-refused"]
-    assert "--salt-order" in plan(*words).stderr
+    assert "--salt-order" in plan(*words, code=4).stderr
 
     plan(*words, "--salt-order", "guacamole", "--apply")
     assert all(logs_in(cluster, name, "guacadmin") for name in ["raw", "exported", "unsalted"])

@@ -43,6 +43,8 @@ pub enum RecoverError {
         answering: Vec<String>,
         voters: usize,
     },
+    #[error("this node is the only voter, so it is a quorum: start it (`flotilla serve`); nothing was changed")]
+    OnlyVoter,
     #[error("this node is the only member already: start it (`flotilla serve`); nothing was changed")]
     Alone,
     #[error("this node's log names no members: it never was part of a cluster; nothing was changed")]
@@ -118,6 +120,9 @@ async fn refuse_if_quorum(
         return Ok(());
     }
     let own = usize::from(voters.contains(&config.node.0));
+    if own == 1 && voters.len() == 1 {
+        return Err(RecoverError::OnlyVoter);
+    }
     if answering.len() + own > voters.len() / 2 {
         return Err(RecoverError::QuorumAnswers { answering, voters: voters.len() });
     }

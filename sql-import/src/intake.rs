@@ -24,7 +24,7 @@ pub struct Layout {
     /// The columns of the last round whose loss the operator has yet to accept. The mapping lacks their fields,
     /// unless another column of the field remains.
     pub lost_columns: Columns,
-    /// Each unused column that has a value, and that the mapping does not exclude. The operator is warned of these.
+    /// Each unused column that has a value, and that the mapping does not exclude. Any of them may restrict users.
     pub unused_values: Vec<ColumnValues>,
     /// Warnings that cells may be misread, or that passwords are weak.
     pub doubts: Vec<String>,
@@ -46,6 +46,8 @@ pub struct Layout {
 #[derive(Debug)]
 pub(crate) struct MissingUsernameColumn {
     pub columns: Vec<String>,
+    /// Whether `columns` may be a user's row, with its password.
+    pub may_lack_header: bool,
     /// What the message says of the columns.
     choices: String,
 }
@@ -137,7 +139,9 @@ impl<'a> Intake<'a> {
         }
         mapping.fields =
             self.mapper.fields.iter().map(|bound| (bound.field.name.to_owned(), bound.rule.clone())).collect();
-        ensure!(mapping.fields.contains_key("username"), MissingUsernameColumn { columns, choices });
+        if !mapping.fields.contains_key("username") {
+            bail!(MissingUsernameColumn { columns, may_lack_header: self.may_lack_header, choices });
+        }
         for name in &mapping.required {
             let has_column = mapping.fields.contains_key(name) || self.layout.lost_columns.contains_key(name);
             ensure!(has_column, "{name} is required, but no column gives it: say `--field {name}=COLUMN`");
@@ -161,6 +165,14 @@ impl<'a> Intake<'a> {
         }
         self.layout.mapping = mapping;
         Ok(())
+    }
+
+    /// Refuses the rows in which this field is empty, if a column provides it. Call it after [`Self::begin`].
+    pub fn require_if_read(&mut self, field: &str) {
+        let mapping = &mut self.layout.mapping;
+        if mapping.names_column(field) && !mapping.required.iter().any(|name| name == field) {
+            mapping.required.push(field.into());
+        }
     }
 
     pub fn name_column(&self) -> Option<usize> {
@@ -248,10 +260,17 @@ impl<'a> Intake<'a> {
     /// Reports a source row as refused or skipped, according to `outcome`, without converting it to a user. Only the
     /// user name, if present, is taken from `cells`.
     pub fn exclude_row(&mut self, number: u64, cells: &[impl AsRef<[u8]>], outcome: Outcome) -> Result<()> {
-        // A line without separators may contain a password, so it is not shown as a name.
-        let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
-        (self.take)(Row::new(number, name.map_or(&[], AsRef::as_ref), outcome))
+        let cell = self.mapper.fields[0].at.and_then(|at| cells.get(at)).map_or(&[][..], AsRef::as_ref);
+
+        // A line that is not split at its own separator may have its password in this cell, and a plan prints names.
+        let is_name = cells.len() > 1 && !has_separator(cell);
+        (self.take)(Row::new(number, if is_name { cell } else { &[] }, outcome))
     }
+}
+
+/// Returns whether a cell has a character that separates the cells of some kind of file.
+pub(crate) fn has_separator(cell: &[u8]) -> bool {
+    cell.iter().any(|byte| b",;:|\t".contains(byte))
 }
 
 fn check_more_columns(field: &Field, rule: &Rule) -> Result<()> {

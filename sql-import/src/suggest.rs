@@ -22,12 +22,25 @@ pub async fn mapping(source: &Source, mut explicit: Mapping) -> Result<String> {
         Ok(text) => return Ok(text),
         Err(error) => error,
     };
+    let Some(MissingUsernameColumn { columns, may_lack_header, .. }) = error.downcast_ref() else { return Err(error) };
+    if *may_lack_header {
+        return Ok(without_header(columns.len()));
+    }
+
     let is_number = |column: &&String| ["id", "nr", "no", "number"].iter().any(|end| normalize(column).ends_with(end));
-    let columns = error.downcast_ref().map_or(&[][..], |MissingUsernameColumn { columns, .. }| columns);
     let Some(first) = columns.iter().find(|column| !is_number(column)).or(columns.first()) else { return Err(error) };
     explicit.fields.insert("username".into(), Rule { column: Some(first.clone()), ..Rule::default() });
     Ok(comment(&format!("No column has a usual name for `username`, so {first} is a guess."))
         + &try_mapping(source, explicit).await?)
+}
+
+/// Describes a file by the numbers of its columns. Its first line may be a user's row, with a password.
+fn without_header(columns: usize) -> String {
+    let numbers = Vec::from_iter((1..=columns).map(|number| format!("#{number}")));
+
+    let mut text = comment(&format!("No header is recognized. The file has the columns {}.", numbers.join(", ")));
+    text += &comment("Add a header if the file has none. Otherwise repeat this with --field username=COLUMN.");
+    text
 }
 
 async fn try_mapping(source: &Source, explicit: Mapping) -> Result<String> {

@@ -209,12 +209,20 @@ impl Summary {
 
 fn assumed(layout: &crate::Layout) -> Vec<String> {
     let taken = Mapping { without: Vec::new(), ..layout.mapping.clone() };
-    let defaults = DEFAULTS.iter().filter(|(field, _)| !taken.covers(field));
-    let units = UNITS.iter().filter(|(field, _)| taken.fields.get(*field).is_some_and(|rule| rule.unit.is_none()));
-    let shells = layout
-        .unused_columns
-        .iter()
-        .any(|column| normalize(column).ends_with("shell"))
-        .then_some("no shell closes an account");
-    defaults.chain(units).map(|(_, text)| *text).chain(shells).map(Into::into).collect()
+
+    let mut lines = Vec::new();
+    for (field, text) in DEFAULTS.into_iter().filter(|(field, _)| !taken.covers(field)) {
+        // A group can set each of these fields but the status.
+        let is_inherited = taken.covers("groups") && field != "status";
+        lines.push(if is_inherited { format!("{text}, unless a user's group says otherwise") } else { text.into() });
+    }
+    for (field, text) in UNITS {
+        if taken.fields.get(field).is_some_and(|rule| rule.unit.is_none()) {
+            lines.push(text.into());
+        }
+    }
+    if layout.unused_columns.iter().any(|column| normalize(column).ends_with("shell")) {
+        lines.push("no shell closes an account".into());
+    }
+    lines
 }

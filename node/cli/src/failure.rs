@@ -23,6 +23,7 @@ pub(super) const USAGE: u8 = 2;
 pub(super) const NOT_FOUND: u8 = 3;
 pub(super) const CONFLICT: u8 = 4;
 pub(super) const NO_QUORUM: u8 = 5;
+const PLAN_HAS_CHANGES: u8 = 6;
 
 impl CliError {
     pub(super) fn usage(text: impl Into<String>) -> CliError {
@@ -33,6 +34,9 @@ impl CliError {
     }
     pub(super) fn conflict(text: impl Into<String>) -> CliError {
         CliError { code: CONFLICT, outcome_unknown: false, text: text.into() }
+    }
+    pub(super) fn plan_has_changes(text: impl Into<String>) -> CliError {
+        CliError { code: PLAN_HAS_CHANGES, outcome_unknown: false, text: text.into() }
     }
     /// Appends advice to the message.
     pub(super) fn with_advice(self, advice: &str) -> CliError {

@@ -176,7 +176,11 @@ async fn from_source(
     apply::check_refused(&plan, false)?;
     let consent = if ownership::check_consent(&plan, false).is_ok() { "" } else { " --drop-edits" };
     let next = format!("nothing is changed yet; next: flotilla import apply {}{consent}", job.path.display());
-    apply::check_held(&plan, Output::done(next))
+    let done = apply::check_held(&plan, Output::done(next.clone()))?;
+    if options.detailed_exit_code && report::has_changes(&plan)? {
+        return Err(CliError::plan_has_changes(next));
+    }
+    Ok(done)
 }
 
 fn check_fields(kind: RecordKind, fields: serde_json::Value) -> Result<(), String> {

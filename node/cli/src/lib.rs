@@ -1,6 +1,7 @@
 //! The admin commands of the command line, as a client of the gRPC interface.
 //!
-//! Data goes to stdout, messages to stderr. Exit codes: 0, 1 failure, 2 usage, 3 not found, 4 conflict, 5 no quorum.
+//! Data goes to stdout, messages to stderr. Exit codes: 0, 1 failure, 2 usage, 3 not found, 4 conflict, 5 no quorum,
+//! and on request 6 for a plan with changes.
 
 mod action;
 mod admin;

@@ -145,6 +145,11 @@ impl Core {
         self.services.config.upload_place(storage.has_versions)
     }
 
+    /// Returns whether a folder lies in a configured object store, whose path on this node is only a name.
+    pub fn is_in_store(&self, root: &flotilla_model::Root) -> bool {
+        self.services.storages.is_store(&root.storage)
+    }
+
     /// Returns whether a folder in a configured storage exists and is not empty.
     pub async fn has_files(&self, home: &flotilla_model::Root) -> flotilla_vfs::VfsResult<bool> {
         self.services.storages.usable(&home.storage).await?.storage.is_root_used(home.path()).await

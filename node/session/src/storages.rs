@@ -197,6 +197,10 @@ impl Storages {
         }
     }
 
+    pub(crate) fn is_store(&self, name: &StorageName) -> bool {
+        self.by_name.get(name).is_some_and(|state| !state.load().storage.is_mounted())
+    }
+
     /// Describes a right that the keys of a configured storage lack for uploads to this home.
     pub(crate) async fn missing_right(&self, home: &Root) -> Result<Option<String>, VfsError> {
         let Some(state) = self.by_name.get(&home.storage).map(ArcSwap::load_full) else { return Ok(None) };

@@ -5,7 +5,7 @@ use super::directory::DirectorySection;
 use super::problem::Problem;
 use super::{Config, Layers};
 
-const FOR_EVERYBODY: &str = "to admit everybody, add a group without member_of";
+const FOR_EVERYBODY: &str = "to admit everybody, add a primary group without member_of as the last item";
 const PRINT_USER: &str = "let it print the user for a right password and not for a key, or set empty_answer_accepts";
 const ONLY_PASSWORDS: &str = "let the hook accept certificates, or give it scope = \"password\"";
 

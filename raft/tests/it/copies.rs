@@ -188,3 +188,13 @@ async fn a_copy_of_the_only_voter_from_before_the_learners_first_start_is_refuse
     nodes.push(bed.start(2).await);
     assert_copy_is_refused(&bed, &mut nodes, &old).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_voter_is_told_to_start_instead_of_recovering() {
+    let (bed, mut nodes) = voter_with_added_learner().await;
+    kill(&bed, &mut nodes, 1).await;
+
+    let why = recover_when_closed(&bed, 1).await.expect_err("it is a quorum").to_string();
+
+    assert!(why.starts_with("this node is the only voter"), "{why}");
+}

@@ -23,10 +23,6 @@ impl Mapper {
         let has_keys = mapping.keys.is_some()
             || self.fields.iter().any(|bound| bound.field.read_as == CellType::Keys && !bound.cell(cells).is_empty());
         let of_field = |bound: &BoundField| {
-            if bound.is_missing(mapping, cells) {
-                return Access::Unknown;
-            }
-
             let text = String::from_utf8_lossy(bound.cell(cells));
             let closes = match bound.field.read_as {
                 CellType::Date => {

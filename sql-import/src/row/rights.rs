@@ -48,9 +48,15 @@ impl Rights {
 }
 
 impl Mapper {
-    /// Returns `None` if a cell that decides access is unreadable or not served.
+    /// Returns `None` if a cell that decides access is unreadable, not served, or empty although required.
     pub(super) fn rights(&self, mapping: &Mapping, cells: &[&[u8]]) -> Option<Rights> {
         if self.unserved.iter().any(|(_, at)| value::is_set(&String::from_utf8_lossy(cells[*at]))) {
+            return None;
+        }
+
+        // Unknown rights suspend the user. An unknown status would disable it, but too many of those stop the whole
+        // round, with the revocations of all other users.
+        if self.fields.iter().any(|bound| bound.is_missing(mapping, cells)) {
             return None;
         }
 

@@ -8,7 +8,7 @@ use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 
 use super::file::{self, MAX_RECORD_BYTES};
 use crate::fields::{FIELDS, normalize};
-use crate::intake::Intake;
+use crate::intake::{Intake, is_listed};
 use crate::mapping::Mapping;
 use crate::row::Outcome;
 
@@ -23,7 +23,8 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let head: Vec<(u64, String)> = lines.by_ref().take(HEAD_LINES).collect::<Result<_>>()?;
     let (at, separator, header) = header(&head, &intake.layout.mapping).context("it is empty")?;
     intake.may_lack_header = !has_username_column(&header, &intake.layout.mapping);
-    intake.begin(&header, Mapping::default())?;
+    let names = column_names(&header, &head[at + 1..], separator, &intake.layout.mapping);
+    intake.begin(&names, Mapping::default())?;
     let named = header.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
     let mut lines = head.into_iter().skip(at + 1).map(Ok).chain(lines);
     let mut records = Records::new(separator);
@@ -63,6 +64,45 @@ fn has_username_column(header: &[String], mapping: &Mapping) -> bool {
         Some(column) => header.iter().any(|name| normalize(name) == normalize(column)),
         None => FIELDS[0].guess(header).is_some(),
     }
+}
+
+/// Returns the names of the columns, with a number such as `#2` in place of each that may be a password.
+///
+/// In a file without a header, a row with a cell such as `user` passes for one, and a plan prints the columns' names.
+/// Such a row has no column of passwords, so the names of a header that has one all stay.
+fn column_names(header: &[String], below: &[(u64, String)], separator: u8, mapping: &Mapping) -> Vec<String> {
+    let mut known = Vec::from_iter(FIELDS.iter().filter_map(|field| field.guess(header)).cloned());
+    known.extend(mapping.fields.values().flat_map(|rule| rule.columns()).cloned());
+    known.extend(mapping.harmless.iter().chain(&mapping.without).chain(&mapping.unserved).cloned());
+
+    let has_passwords = FIELDS.iter().any(|field| field.name == "password" && field.guess(header).is_some());
+    if has_passwords || mapping.names_column("password") {
+        return header.to_vec();
+    }
+
+    let is_row = repeats_name_cell(header, below, separator);
+    let mut names = header.to_vec();
+    for (at, name) in names.iter_mut().enumerate() {
+        let is_odd = name.contains(|c: char| c.is_ascii_digit() || "!$%&*+=@^~{}".contains(c));
+        if (is_row || is_odd) && !name.is_empty() && !is_listed(&known, name) {
+            *name = format!("#{}", at + 1);
+        }
+    }
+    names
+}
+
+/// Returns whether another row has the word that heads the user names, as in a column of roles that says `user`.
+fn repeats_name_cell(header: &[String], below: &[(u64, String)], separator: u8) -> bool {
+    let Some(name) = FIELDS[0].guess(header) else { return false };
+
+    let mut lines = below.iter().cloned().map(Ok);
+    let mut records = Records::new(separator);
+    while let Ok(Some((_, cells))) = records.next(&mut lines) {
+        if cells != header && cells.iter().zip(header).any(|(cell, above)| cell == name && above == name) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Finds the CSV header in `head`, the file's first lines. Returns the header's index, its separator and its column

@@ -38,6 +38,10 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, 
     mapping.query = Some(query.clone());
     intake.layout.notes.extend(preset.and_then(Preset::note).map(Into::into));
     intake.begin(&columns, preset.map(Preset::mapping).unwrap_or_default())?;
+    for field in preset.map(Preset::required_fields).unwrap_or_default() {
+        intake.require_if_read(field);
+    }
+
     let of_all = query.clone();
     let query = match only {
         Some(_) => database.dialect.by_name(&query, &columns[name_column(intake)?]),

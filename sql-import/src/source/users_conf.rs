@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::file;
-use crate::intake::Intake;
+use crate::intake::{Intake, has_separator};
 use crate::mapping::{Mapping, PasswordFormat};
 use crate::row::Outcome;
 
@@ -21,7 +21,13 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
         if is_marked {
             cells.remove(2);
         }
-        if cells.len() > COLUMNS.len() || cells[0].contains(char::is_whitespace) {
+
+        // Such a name may go on with a password, and a plan prints names.
+        let is_misread = cells[0].contains(char::is_whitespace) || has_separator(cells[0].as_bytes());
+        if is_misread {
+            cells[0] = "";
+        }
+        if is_misread || cells.len() > COLUMNS.len() {
             intake.exclude_row(
                 number,
                 &cells,
@@ -30,6 +36,14 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
             continue;
         }
         cells.resize(COLUMNS.len(), "");
+
+        // A colon in a password moves the rest of it into these cells, and a refusal would quote them.
+        for id in &mut cells[2..4] {
+            if !id.trim().is_empty() && id.trim().parse::<f64>().is_err() {
+                *id = "…";
+            }
+        }
+
         // Each line states whether its password is a hash.
         intake.layout.mapping.password_formats = if is_marked { Vec::new() } else { vec![PasswordFormat::AllClear] };
         intake.row(number, &cells)?;

@@ -1,7 +1,7 @@
 //! Counts the values of an unused column: the one place that decides which of them a plan may show.
 //!
-//! Any column may hold secrets, under a name in any language. So values are hidden unless all of them look like flags,
-//! dates or states.
+//! Any column may hold secrets, under a name in any language. So values are hidden unless all of them look like flags
+//! or dates, or the column is named as a state.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ const MAX_CHARACTERS: usize = 40;
 const SECRET_NAMES: &str = "pass passwd passwor phrase pw pwd pin secret token key apikey hash salt seed answer hint \
     credential kennwort geheim antwort clave contrase senha mdp motdepasse wachtwoord hasło haslo heslo lösenord \
     salasana jelsz parol şifre sifre парол 密码 密碼 パスワード 비밀번호";
-/// The parts of a column's name that suggest states, even in a table that is too short for them to repeat.
+/// The parts of a column's name that suggest states. Under another name, repeated words may be shared passwords.
 const STATE_NAMES: &str = "status state estado statut stato etat état zustand situa статус 状态 状態 shell";
 
 /// What a plan says about an unused column.
@@ -79,8 +79,13 @@ impl ValueCounter {
         }
     }
 
-    /// Returns `None` if the column is empty in all rows, or gives all of them one shell.
+    /// Returns `None` if the column is empty in all rows, holds their ids, or gives all of them one shell.
     pub fn finish(mut self) -> Option<ColumnValues> {
+        let are_distinct = self.column.empty == 0 && self.column.values.values().all(|rows| *rows == 1);
+        if are_distinct && self.column.name.eq_ignore_ascii_case("id") {
+            return None;
+        }
+
         if self.has_given_up || !may_show(&self.column) {
             self.column.values.clear();
         }
@@ -91,7 +96,7 @@ impl ValueCounter {
     }
 }
 
-fn may_show(ColumnValues { name, filled, values, .. }: &ColumnValues) -> bool {
+fn may_show(ColumnValues { name, values, .. }: &ColumnValues) -> bool {
     // A date of birth is a common password, and a common answer to a secret question.
     let is_secret = suggests_secret(name);
     let is_public =
@@ -99,14 +104,9 @@ fn may_show(ColumnValues { name, filled, values, .. }: &ColumnValues) -> bool {
     if values.keys().all(|text| is_public(text)) {
         return true;
     }
-    if is_secret || !values.keys().all(|text| is_public(text) || is_like_a_state(text)) {
-        return false;
-    }
 
-    // A secret differs from row to row, or is the same in all. States are several, and repeat.
-    let distinct = values.len() as u64;
-    let repeat = distinct > 1 && distinct <= filled.div_ceil(2);
-    repeat || name_has(name, STATE_NAMES)
+    let are_states = values.keys().all(|text| is_public(text) || is_like_a_state(text));
+    are_states && !is_secret && name_has(name, STATE_NAMES)
 }
 
 /// Returns whether a name suggests a secret, also as a compound such as `ftppass` or `pwd2`.

@@ -25,6 +25,9 @@ const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
 /// The schemes with which Spring and Dovecot label a clear-text password.
 const CLEAR_SCHEMES: [&str; 4] = ["noop", "PLAIN", "CLEAR", "CLEARTEXT"];
 
+/// The length of an MD5 digest in base64.
+const MIN_DIGEST_CHARACTERS: usize = 22;
+
 const ALL_CLEAR: &str = "--password-format all-clear if the source holds no hashes at all";
 const DES_HINT: &str = "--password-format des imports it, but only eight characters of the password count";
 
@@ -120,6 +123,9 @@ fn bare_digest(bytes: &[u8], formats: &[PasswordFormat], salt: &Salt) -> Option<
 /// Returns the scheme prefix of a hash, formatted for an error message.
 fn scheme_hint(hash: &str) -> String {
     let end = hash[1..].find(['$', '}', ':', ',']).filter(|end| *end < 16);
+
+    // A text without room for a digest may be a password such as `$uper$ecret`.
+    let end = end.filter(|end| hash.len() >= end + 2 + MIN_DIGEST_CHARACTERS);
     end.map_or_else(String::new, |end| format!(": {}", &hash[..end + 2]))
 }
 

@@ -4,6 +4,7 @@
 
 mod cells;
 mod files;
+mod secrets;
 
 use std::path::Path;
 

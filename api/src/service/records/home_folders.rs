@@ -40,7 +40,7 @@ impl Service {
         // A tenant chooses the paths of its users' permissions, and a mounted folder may hold the files of others.
         let in_mounts = caller.role.is_none();
         let deadline = Instant::now() + request_context::cap_timeout(TIMEOUT);
-        let FolderReport { made, skipped, problems } = match &self.core {
+        let FolderReport { made, skipped, problems, .. } = match &self.core {
             Some(core) => core.make_folders(user, in_mounts, deadline).await,
             None => FolderReport { problems: vec!["this node serves no files".into()], ..FolderReport::default() },
         };

@@ -20,7 +20,7 @@ async fn reads_any_type_and_writes_nothing(operator: &Operator, database: &Datab
     let (mapping, _) = operator.run(0, &format!("{PLAN} --table seen --suggest")).await;
     assert!(mapping.contains("say --password-format md5") && mapping.contains("not used: other"), "{mapping}");
     operator.write("map.toml", mapping.replace("password_formats = []", "password_formats = ['md5']"));
-    operator.run(0, &format!("{PLAN} --map map.toml --apply")).await;
+    operator.run(0, &format!("{PLAN} --map map.toml --harmless other,more --apply")).await;
     let ann = operator.get("users/ann").await;
     let fields = ["quota_size", "expiration_date", "public_keys"].map(|field| &ann[field]);
     assert_eq!(json!(fields), json!([3 << 19, 4_102_444_800_000u64, [KEY]]));

@@ -42,8 +42,8 @@ async fn each_row_of_a_dirty_table_has_its_verdict_and_none_is_half_made() {
     database.sql(&table).await;
     operator.write("old.url", database.url());
     let events = operator.get("events").await;
-    let (shown, _) =
-        operator.run(4, "import sql --url-file old.url --query 'SELECT * FROM t ORDER BY n' --home /srv=$FILES").await;
+    let plan = "import sql --url-file old.url --query 'SELECT * FROM t ORDER BY n' --home /srv=$FILES --harmless n";
+    let (shown, _) = operator.run(4, plan).await;
     assert!(
         shown.contains("1000 rows read; 650 refused") && shown.contains("--home /elsewhere=") && !shown.contains(HASH),
         "{shown}"

@@ -129,7 +129,10 @@ async fn a_source_that_has_changed_its_shape_takes_nothing_away() {
 
     operator.write("old.csv", "kundennr,kennung,platz\n7,cid,5");
     let (mapping, _) = operator.run(0, "import csv old.csv --suggest").await;
-    assert!(mapping.contains("kennung is a guess") && mapping.contains("not used: platz"), "{mapping}");
+    assert!(mapping.contains("#1, #2, #3") && !mapping.contains("kennung"), "{mapping}");
+    let (mapping, _) =
+        operator.run(0, "import csv old.csv --suggest --field username=kennung --harmless kundennr,platz").await;
+    assert!(mapping.contains("not used: platz"), "{mapping}");
     operator.write("map.toml", mapping);
     assert_eq!(
         with_verdict(&operator.json("import csv old.csv --map map.toml --source other").await, "create"),

@@ -85,8 +85,9 @@ async fn presets_read_their_products_tables_in_mariadb() {
         operator.write("url", format!("{}{name}\n", database.url().trim_end_matches("old")));
     };
     load("proftpd").await;
-    operator.tries("--preset proftpd", &["u-des-crypt", "u-plain"], "proftpd-sha1").await;
-    let users = operator.tries("--preset proftpd --password-format clear", &["u-des-crypt"], "plain").await;
+    let proftpd = "--preset proftpd --without shell";
+    operator.tries(proftpd, &["u-des-crypt", "u-plain"], "proftpd-sha1").await;
+    let users = operator.tries(&format!("{proftpd} --password-format clear"), &["u-des-crypt"], "plain").await;
     let fields = ["quota_size", "quota_files", "public_keys"].map(|field| &users["u-plain"][field]);
     assert_eq!(json!(fields), json!([15 << 20, 50, [format!("{KEY} 256-bit ED25519")]]));
     load("pureftpd").await;
@@ -117,7 +118,8 @@ async fn presets_read_their_products_tables_in_mariadb() {
     operator.tries("--preset vsftpd-pam --table accounts_crypt2", &["u-mysql-old-password"], "mysql-password").await;
     operator.tries("--preset vsftpd-pam --table accounts_crypt3 --password-format md5", &[], "raw-md5").await;
     load("laravel").await;
-    operator.tries("--preset laravel", &[], "bcrypt-2y").await;
+    operator.hears(4, "import sql --url-file url --preset laravel", "`--harmless=email_verified_at`").await;
+    operator.tries("--preset laravel --harmless email_verified_at", &[], "bcrypt-2y").await;
     for version in ["09", "35"] {
         load(&format!("sftpgo{version}")).await;
         operator.tries_sftpgo(version, "").await;

@@ -38,7 +38,10 @@ async fn an_unused_column_that_looks_like_a_restriction_stops_the_plan() {
         operator.run(0, &format!("{PLAN} --without {}", column.to_lowercase())).await;
     }
     operator.table("id,login,count,used_quota,since,shell,max_x,zip 0,ann,0,7,2020-01-01,/bin/false,0,1 1,bob,1,8,,/bin/false,-1,20991");
-    assert_eq!(operator.json(PLAN).await["assumed"][0], "everybody is enabled");
+    let (_, stop) = operator.run(4, PLAN).await;
+    assert!(stop.contains("--harmless=") && !stop.contains("looks like"), "{stop}");
+    let plan = operator.json(&format!("{PLAN} --harmless count,used_quota,since,max_x,zip")).await;
+    assert_eq!(plan["assumed"][0], "everybody is enabled");
 
     operator.table("login,frei,expires,writepermission,maxloginnumber ann,y,,0,2 bob,n,,1,0 cid,y,2001-01-01,1,0");
     let plan = operator.json(&format!("{PLAN} --field status=frei --apply")).await;

@@ -24,11 +24,12 @@ pub(super) async fn run(LookupArgs { database, mapping }: LookupArgs) -> Result<
         mapping.earlier_columns = serde_json::from_str(&recorded).context(LOOKUP_VARIABLE)?;
     }
 
-    let row = look_up(&database.url()?, database.preset, mapping, username).await?;
+    let has_record = asked["id"].as_u64().is_some_and(|id| id > 0);
+    let row = look_up(&database.url()?, database.preset, mapping, username, !has_record).await?;
     match row {
         Some(row) => Ok(Output::line(answer(row).context("the row is refused")?.to_string())),
         // An empty answer would let a user with a record in.
-        None if asked["id"].as_u64().is_some_and(|id| id > 0) => Err(CliError::not_found("the user has no row")),
+        None if has_record => Err(CliError::not_found("the user has no row")),
         None => Ok(Output::from_notes(Vec::new())),
     }
 }

@@ -104,7 +104,7 @@ pub struct MappingOptions {
     /// Fields, columns and settings to ignore, such as uid,gid or filters.file_patterns.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = MAPPING)]
     without: Vec<String>,
-    /// Unused columns and unknown fields that restrict no user. The import neither asks nor warns about them.
+    /// Unused columns and unknown fields that restrict no user. Any other unused column stops a first plan.
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',', help_heading = MAPPING)]
     harmless: Vec<String>,
     /// Refuses a row in which one of these fields is empty, such as allowed_ip or home_dir.
@@ -157,6 +157,9 @@ pub struct PlanOptions {
     /// Applies the plan immediately, as in a scheduled job.
     #[arg(long, help_heading = RUN)]
     pub apply: bool,
+    /// Exits with code 6 if the plan has changes, and with 0 if it has none.
+    #[arg(long, conflicts_with_all = ["apply", "suggest"], help_heading = RUN)]
+    pub detailed_exit_code: bool,
     /// Follows the source until stopped, with this pause between runs, such as 10s or 5m. Skips refused rows.
     #[arg(long, value_name = "TIME", value_parser = pause, requires = "apply", help_heading = RUN)]
     pub every: Option<Duration>,

@@ -17,7 +17,7 @@ use futures::{StreamExt, TryStreamExt};
 
 use super::deleted::AtSource;
 use super::directory_notes::DirectoryNotes;
-use super::doubts::Doubts;
+use super::doubts::{Doubts, check_unused_columns};
 use super::link::{RetryingClient, batch};
 use super::missing;
 use super::options::PlanOptions;
@@ -71,7 +71,9 @@ impl Job<'_> {
         let (survey, mut layout) = self.read(prepared.default_parent, &earlier, scope, &mut bar).await?;
         // The bar would share its line with the question.
         drop(bar);
+        let mut column_hold = None;
         if scope == Scope::Everything {
+            column_hold = check_unused_columns(link, name, &layout).await?;
             self.doubts.raise(&layout, options.every.is_some())?;
         }
 
@@ -81,7 +83,7 @@ impl Job<'_> {
         let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
         // Flotilla's own dump has each user's ASCII mode.
         let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
-        let mut hold = layout.hold.take();
+        let mut hold = layout.hold.take().or(column_hold.clone());
         let mut revocations = Revocations::new(&base, &mapping, options, prepared.log_index);
         revocations.begins_to_own = begins_to_own;
         let has_lost_column = !layout.lost_columns.is_empty();
@@ -95,6 +97,8 @@ impl Job<'_> {
         let deleted = at_source.deletions(link.records(name).await?, &records.entries, options.missing);
         deleted.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
         summary.notes.extend(deleted.note);
+        // An unused column may close an existing user too, so it fails the round even if no user is new.
+        summary.held = column_hold;
         if options.every.is_some() {
             // Nobody reads a follower's plan, so a lost restriction fails its round even if no user is new.
             hold = hold.or_else(|| records.lost_lists());

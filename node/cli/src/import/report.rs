@@ -60,6 +60,14 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     Ok(Output::preformatted(value, text))
 }
 
+/// Returns whether applying the plan would change a user, another record, or who owns the users.
+pub(super) fn has_changes(plan: &Plan) -> Result<bool> {
+    let written = [Verdict::Create, Verdict::Change, Verdict::Disable];
+    let writes = plan.summary.count(&written) + plan.summary.count_records(&written) > 0;
+    let begins_to_own = plan.head.follows != 0 && plan.head.ownership.is_some_and(|ownership| ownership.is_new);
+    Ok(writes || begins_to_own || super::apply::changes_suspensions(plan)?)
+}
+
 fn counted(counts: &BTreeMap<Verdict, u64>) -> String {
     let mut usual = Vec::new();
     let mut rare = Vec::new();

@@ -62,7 +62,8 @@ impl SpotChecks {
         for (homes, folder) in summary.homes.values_mut().zip(&mut found) {
             (homes.storage, homes.exists) = (Some(folder.storage).filter(|name| !name.is_empty()), folder.exists);
         }
-        let tried = Vec::from_iter(self.homes.values().zip(found).filter(|(_, folder)| folder.exists.is_some()));
+        let mut tried = Vec::from_iter(self.homes.values().zip(found));
+        tried.retain(|(_, folder)| folder.exists.is_some() || !folder.problem.is_empty());
         let (good, bad): (Vec<_>, Vec<_>) = tried.iter().partition(|(_, folder)| folder.problem.is_empty());
         let missing = good.iter().filter(|(_, folder)| folder.exists == Some(false)).count();
         summary.notes.push(format!(

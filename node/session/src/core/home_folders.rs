@@ -1,13 +1,14 @@
-//! Makes the folders that a user's permissions name, outside any session.
+//! Makes the folders that a user's permissions name, outside any session: on request, and before the first login.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_cluster::{Cluster, Lease};
 use flotilla_model::rights::{Permissions, is_pattern};
 use flotilla_model::{Mount, User};
 use flotilla_vfs::{Durability, FileKind, Guard, GuardRef, Root, Stopped, VfsError, VfsResult};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::core::Core;
 use crate::files::path::VPath;
@@ -15,6 +16,10 @@ use crate::session::mount::{NEW_FOLDER_MODE, open_folder_root, open_home_root};
 
 /// The number of failed folders after which no more are tried.
 const MAX_PROBLEMS: usize = 5;
+/// How long a first login waits for its folders, which may be many or lie in a mount that hangs.
+const LOGIN_WAIT: Duration = Duration::from_secs(3);
+/// The time after which the rest of a first login's folders is given up.
+const FIRST_LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The outcome of [`Core::make_folders`]. All folders exist if there is no problem and no mount was skipped.
 #[derive(Debug, Default)]
@@ -24,6 +29,8 @@ pub struct FolderReport {
     /// The mount points below which no folder was looked for.
     pub skipped: BTreeSet<String>,
     pub problems: Vec<String>,
+    /// Why the home cannot be opened. It is among the problems too.
+    pub home_failure: Option<String>,
 }
 
 impl Core {
@@ -40,12 +47,41 @@ impl Core {
         report
     }
 
+    /// Returns whether the user has never logged in, and its permissions name folders. Later logins make no folder, so
+    /// they send no further request to a store, and a removed folder stays away.
+    pub(crate) fn awaits_first_folders(&self, user: &User) -> bool {
+        self.services.cluster.state().last_login(&user.username) == 0 && !named_folders(&user.permissions).is_empty()
+    }
+
+    /// Makes the folders for a user's first login. Fails only if the home cannot be opened.
+    pub(crate) async fn make_first_folders(self: &Arc<Self>, user: Arc<User>) -> Result<(), String> {
+        let core = Arc::clone(self);
+        let making = tokio::spawn(async move {
+            // A tenant chooses the paths of its users' permissions, and a mounted folder may hold the files of others.
+            let in_mounts = user.role.is_none();
+            let report = core.make_folders(&user, in_mounts, Instant::now() + FIRST_LOGIN_TIMEOUT).await;
+
+            if !report.problems.is_empty() {
+                let why = report.problems.join("; ");
+                tracing::warn!(sender = "folder", username = %user.username, why, "not all folders were made");
+            }
+            report.home_failure
+        });
+
+        match timeout(LOGIN_WAIT, making).await {
+            Ok(Ok(Some(why))) => Err(why),
+            _ => Ok(()),
+        }
+    }
+
     async fn make_each(&self, user: &Arc<User>, in_mounts: bool, report: &mut FolderReport) -> Result<(), String> {
         let cluster = Arc::clone(&self.services.cluster);
         let lease = cluster.lease().filter(|lease| lease.check().is_ok()).ok_or("this node has no lease")?;
         let guard: GuardRef = Arc::new(HomeGuard { cluster, lease, user: Arc::clone(user) });
         guard.check().map_err(|_| "the user's home is being changed")?;
-        let (_storage, root) = open_home_root(&self.services, user, user.account).await?;
+
+        let opened = open_home_root(&self.services, user, user.account).await;
+        let (_storage, root) = opened.inspect_err(|why| report.home_failure = Some(why.clone()))?;
         for folder in named_folders(&user.permissions) {
             let path = folder.absolute();
             let made = match user.rules.mount_of(&path) {

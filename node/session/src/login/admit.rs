@@ -25,6 +25,7 @@ use crate::session::{Lifecycle, Session};
 const LEASE_WAIT: Duration = Duration::from_secs(8);
 /// The time needed to reply to the client. A login stops waiting this long before its deadline.
 const ANSWER_TIME: Duration = Duration::from_millis(250);
+const NO_LEASE: &str = "this node has no lease in the cluster, it cannot reach a quorum";
 
 pub(super) enum Admission {
     Admitted(Arc<Session>),
@@ -61,6 +62,19 @@ impl Drop for PendingLogin {
 }
 
 pub(super) async fn run(login: &Login<'_>, user: &Arc<User>, proof: &Proof) -> Admission {
+    // `OpenSession` records the login. If the folders came after it, a second connection would not wait for them, and
+    // an outage of the storage would leave them unmade for good.
+    if login.core.awaits_first_folders(user) {
+        if living_lease(login, None).await.is_none() {
+            return Admission::Unavailable(NO_LEASE.into());
+        }
+
+        let owner = Arc::new(login.connection.login.as_owner(user).into_owned());
+        if let Err(why) = login.core.make_first_folders(owner).await {
+            return Admission::Refused(RefusalCause::NoSession.because(why));
+        }
+    }
+
     let asker = SlotRequest {
         cluster: &*login.core.services.cluster,
         connection: login.connection,
@@ -95,7 +109,7 @@ async fn open(login: &Login<'_>, user: &User, proof: &Proof) -> Result<GrantedSl
     loop {
         let Some(lease) = living_lease(login, over).await else {
             let why = match over {
-                None => "this node has no lease in the cluster, it cannot reach a quorum",
+                None => NO_LEASE,
                 Some(_) => "this node lost its lease in the cluster",
             };
             return Err(SlotError::Unavailable(why.into()));

@@ -45,3 +45,10 @@ fn only_refusals_that_no_key_asks_for_are_noted() {
     assert_eq!(noted_keys(&ldap(MAPPED, "")), ["directory[0].ldap", "directory[0].groups"]);
     assert_eq!(noted_keys(&ldap(MAPPED, ", require_group = true")), ["directory[0].ldap"]);
 }
+
+#[test]
+fn the_group_for_everybody_is_advised_as_the_last_primary_one() {
+    let error = load_error(&format!("{MINIMAL}{}", ldap(MAPPED, ", require_group = false")));
+
+    assert!(error.contains("add a primary group without member_of as the last item"), "{error}");
+}

@@ -52,16 +52,25 @@ impl Preset {
                 fields.download_bandwidth.unit = "KiB"
                 fields.quota_size.unit = "MiB""#
             }
-            Preset::Laravel => r#"fields = { username = "email", email = "email", description = "name" }"#,
-            Preset::Django => r#"harmless = ["is_staff", "is_superuser"]"#,
+            // `email_verified_at` is not listed, because an application may keep unverified people out.
+            Preset::Laravel => {
+                r#"harmless = ["remember_token", "created_at", "updated_at"]
+                fields = { username = "email", email = "email", description = "name" }"#
+            }
+            Preset::Django => r#"harmless = ["is_staff", "is_superuser", "first_name", "last_name", "last_login", "date_joined"]"#,
             // Its shells are for SSH logins. `login_enabled` closes an account.
             Preset::Froxlor => {
-                r#"harmless = ["shell", "customerid", "up_bytes", "down_bytes"]
+                r#"harmless = [
+                    "shell", "customerid", "login_count", "last_login", "up_count", "up_bytes", "down_count", "down_bytes",
+                ]
                 fields.status = { column = "login_enabled", yes = ["Y"] }"#
             }
             // Its `uid` and `gid` are names, and the `sys_` columns are the panel's own rights.
             Preset::Ispconfig => {
-                r#"harmless = ["sys_userid", "sys_groupid", "sys_perm_user", "sys_perm_group", "sys_perm_other"]
+                r#"harmless = [
+                    "ftp_user_id", "sys_userid", "sys_groupid", "sys_perm_user", "sys_perm_group", "sys_perm_other",
+                    "server_id", "parent_domain_id", "username_prefix", "ul_ratio", "dl_ratio",
+                ]
                 without = ["uid", "gid"]
                 fields = { status = "active", quota_size.unit = "MiB" }"#
             }
@@ -76,6 +85,14 @@ impl Preset {
             Preset::Sftpgo => Some(flotilla_sftpgo::FTP_ASCII),
             Preset::Proftpd | Preset::PureFtpd | Preset::Froxlor | Preset::Ispconfig => Some("on"),
             Preset::VsftpdPam | Preset::Django | Preset::Laravel => None,
+        }
+    }
+
+    /// Returns the fields in which an empty cell keeps a user out of the product. A table need not have their columns.
+    pub(super) fn required_fields(self) -> &'static [&'static str] {
+        match self {
+            Preset::Proftpd | Preset::PureFtpd => &["allowed_ip", "home_dir"],
+            _ => &[],
         }
     }
 
