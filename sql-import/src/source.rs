@@ -66,7 +66,13 @@ impl Source {
 }
 /// Returns a database's row for one user, unless there is none or it is marked as deleted. `is_new` says that the
 /// cluster lacks the user.
-pub async fn look_up(url: &str, preset: Option<Preset>, mapping: Mapping, username: &str, is_new: bool) -> Result<Option<Row>> {
+pub async fn look_up(
+    url: &str,
+    preset: Option<Preset>,
+    mapping: Mapping,
+    username: &str,
+    is_new: bool,
+) -> Result<Option<Row>> {
     let mut found = None;
     let mut take = |row: Row| {
         // A database may ignore case and trailing blanks.
@@ -84,7 +90,10 @@ pub async fn look_up(url: &str, preset: Option<Preset>, mapping: Mapping, userna
     ensure!(layout.questions.is_empty(), "a restriction might be lost: {}", layout.questions.join("; "));
 
     // A round holds this user back, so a login must not create it either.
-    if is_new && found.is_some() && let Some(column) = layout.unused_values.first() {
+    if is_new
+        && found.is_some()
+        && let Some(column) = layout.unused_values.first()
+    {
         bail!("the unused column {:?} may restrict the user: map it, or name it in --harmless", column.name);
     }
     Ok(found)

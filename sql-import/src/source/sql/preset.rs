@@ -57,7 +57,9 @@ impl Preset {
                 r#"harmless = ["remember_token", "created_at", "updated_at"]
                 fields = { username = "email", email = "email", description = "name" }"#
             }
-            Preset::Django => r#"harmless = ["is_staff", "is_superuser", "first_name", "last_name", "last_login", "date_joined"]"#,
+            Preset::Django => {
+                r#"harmless = ["is_staff", "is_superuser", "first_name", "last_name", "last_login", "date_joined"]"#
+            }
             // Its shells are for SSH logins. `login_enabled` closes an account.
             Preset::Froxlor => {
                 r#"harmless = [
