@@ -322,8 +322,6 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Directories/ResetDirectoryUser", Verb::ResetDirectoryUser),
     ("/flotilla.admin.v1.Directories/CheckDirectories", Verb::CheckDirectories),
     ("/flotilla.admin.v1.Directories/LinkDirectoryUser", Verb::ResetDirectoryUser),
-    ("/flotilla.admin.v1.Directories/ListLeftovers", Verb::CheckDirectories),
-    ("/flotilla.admin.v1.Directories/SettleLeftovers", Verb::ResetDirectoryUser),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/GetActivity", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
@@ -391,7 +389,6 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Imports/FindFolders", Verb::Import),
     ("/flotilla.admin.v1.Imports/BeginRun", Verb::Import),
     ("/flotilla.admin.v1.Imports/AdvanceRun", Verb::Import),
-    ("/flotilla.admin.v1.Imports/HandOverGroups", Verb::Import),
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Verb::Inspect),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Inspect),
 ];

@@ -91,7 +91,7 @@ fn route_table() -> Routes {
         .route(Put, "/users/{username}/password", ResetPassword, "Replaces a user's password", users::reset_password)
         .route(Delete, "/users/{username}/password", UpdateUser, "Removes a user's password", users::remove_password)
         .route(Post, "/users/{username}/folders", UpdateUser, "Makes its permissions' folders", users::make_folders)
-        .route(Delete, "/users/{username}/owner", ResetDirectoryUser, "Takes a user from its import", users::take_over)
+        .route(Delete, "/users/{username}/owner", ResetDirectoryUser, "Takes a user from its source", users::take_over)
         .route(Post, "/users/{username}/preview", UpdateUser, "What a PUT would do", dry_runs::preview)
         .route(
             Post,
@@ -154,20 +154,6 @@ fn route_table() -> Routes {
             ResetDirectoryUser,
             "Ties a user to the LDAP entry that currently has a name",
             directories::link,
-        )
-        .route(
-            Get,
-            "/directories/leftovers",
-            CheckDirectories,
-            "The users who have groups or keys from a directory",
-            directories::leftovers,
-        )
-        .route(
-            Post,
-            "/directories/leftovers/{username}",
-            ResetDirectoryUser,
-            "Adopts or drops the groups and keys that a user has from its directory",
-            directories::settle_leftovers,
         )
         .route(Get, "/moves", ListMoves, "Unfinished and recently ended moves of users' files", moves::list)
         .route(Post, "/moves", StartMove, "Begins to move a user's files to another home", moves::start)

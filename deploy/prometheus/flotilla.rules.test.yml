@@ -754,8 +754,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: flotilla}
             exp_annotations:
-              summary: Imports have suspended 2 users
-              description: A revocation cannot be applied, so they cannot log in. The console and the plan name them and say why.
+              summary: Imports or directories have suspended 2 users
+              description: A held field has changed at its source, or a revocation cannot be applied. They cannot log in. The console names them and says why.
     input_series:
       - {series: 'flotilla_import_suspended_users{instance="n1",job="flotilla"}', values: '0x9 1x1 0x8 2x20'}
   - name: an import fails once, and later for good (written series)

@@ -10,6 +10,7 @@ from sftpgo_source import Sftpgo, mount
 from support.cluster import PROGRAM, Client
 from support.ftp_clients import PASSWORD
 from support.ftp_cluster import PASSWORD_HASH, FtpCluster
+from support.processes import CommandFailed
 from support.servers import ok
 
 SAFE, BLOCK = 1, 2
@@ -99,6 +100,22 @@ def test_a_safe_range_stays_if_it_is_not_the_sources_or_the_lists_were_not_read(
     old.dump["ip_lists"] = [entry("192.0.2.16/30", BLOCK) | {"description": "too long" * 100}]
     assert "edited here" in old.plan("--apply")["ip_list_entry:192.0.2.12/30"]
     assert safe_ranges(node, "192.0.2.") == {"192.0.2.0/30", "192.0.2.4/30", "192.0.2.12/30"}
+
+
+def test_a_changed_held_field_of_a_list_entry_fails_the_import_after_its_revocations(node, old):
+    ann = old.user("ann")
+    old.user("other")
+    old.dump["ip_lists"] = [entry("198.51.100.8/30", BLOCK)]
+    old.move_in()
+    node.cli("ban", "add", "198.51.100.8/30", "--description", "edited")
+
+    old.dump["ip_lists"][0]["description"] = "changed"
+    old.dump["users"][0]["status"] = 0
+    pytest.raises(CommandFailed, old.plan, "--apply").match("held here")
+    assert node.get(f"users/{ann}")["status"] == 0
+
+    old.plan("--apply", "--overwrite", "ip_list_entry:198.51.100.8/30")
+    assert old.plan() == {}
 
 
 def test_an_unknown_field_refuses_its_record_and_suspends_an_imported_user(node, old):

@@ -209,14 +209,13 @@ def test_random_revocations_arrive_whatever_was_edited(node, old, number):
 
 
 @pytest.mark.parametrize("unserved", [{}, HARMLESS])
-def test_a_revocation_keeps_the_edits_and_yields_to_a_later_grant(node, old, unserved):
-    share = mount(old.folder("one"), "/one")
-    staff = old.group("staff", share)
+def test_a_revocation_arrives_beside_held_fields_and_suspends_for_a_held_one(node, old, unserved):
+    staff = old.group("staff", mount(old.folder("one"), "/one"))
     ann = old.user("ann", staff, filters={"allowed_ip": ["127.0.0.1/32", "127.0.0.4/32"]})
     row = old.dump["users"][-1]
     old.move_in()
     node.cli("group", "update", staff["name"], "--portal", "files")
-    edit(node, row, lambda stored: stored["filters"]["allowed_ip"].append("127.0.0.3/32"))
+    node.cli("user", "update", ann, "--max-sessions", 9)
     before = rights_here(node, ann)
     client = node.client(ann)
 
@@ -227,11 +226,55 @@ def test_a_revocation_keeps_the_edits_and_yields_to_a_later_grant(node, old, uns
     soon(lambda: not client.sock.transport.is_active(), 10)
     assert node.client(ann).listdir() == []
     assert node.get(path_of(staff))["user_settings"]["filters"]["portal"] == ["files"]
+    assert node.get(path_of(row))["max_sessions"] == 9
 
-    edit(node, staff, lambda stored: stored.update(virtual_folders=[share]))
-    edit(node, row, lambda stored: stored["filters"]["allowed_ip"].append("127.0.0.4/32"))
-    assert all(verdict.startswith("refused") for verdict in old.plan("--apply").values())
-    assert rights_here(node, ann) == before
+    edit(node, row, lambda stored: stored["filters"]["allowed_ip"].append("127.0.0.3/32"))
+    old.plan("--apply")
+    assert not is_suspended(node, ann)
+
+    row["filters"]["allowed_ip"] = ["127.0.0.4/32"]
+    old.plan("--apply")
+    assert is_suspended(node, ann)
+
+
+@pytest.mark.parametrize("kind", ["group", "folder"])
+def test_a_changed_held_field_of_a_record_suspends_only_those_who_have_it(node, old, kind):
+    folder = old.folder("one", description="first")
+    staff = old.group("staff", mount(folder, "/one")) | {"description": "first"}
+    old.dump["groups"] = [staff]
+    record = staff if kind == "group" else folder
+    path = f"{kind}s/{record['name']}"
+    ann = old.user("ann", staff)
+    old.move_in()
+    ok(node.rest("PUT", path, node.get(path) | {"description": "edited"}))
+    assert old.plan("--apply").get("ann") is None
+
+    record["description"] = "second"
+    bob = old.user("bob")
+    for _ in range(2):
+        assert "held here" in old.plan("--apply")["ann"]
+        assert [is_suspended(node, name) for name in [ann, bob]] == [True, False]
+        assert node.get(path)["description"] == "edited"
+
+    old.plan("--apply", f"--overwrite={kind}:{record['name']}")
+    assert not is_suspended(node, ann) and node.get(path)["description"] == "second"
+
+
+def test_a_member_is_kept_out_before_the_group_that_it_leaves_gets_wider(node, old):
+    staff = old.group("staff")
+    ann, bob = old.user("ann", staff), old.user("bob", staff)
+    old.move_in()
+    client = node.client(bob)
+
+    staff["virtual_folders"] = [mount(old.folder("one"), "/one")]
+    old.dump["users"][-2]["groups"] = []
+    old.plan("--apply")
+
+    lines = node.cli("events", "export").splitlines()
+    suspended = next(at for at, line in enumerate(lines) if ann in line and "suspended" in line)
+    widened = max(at for at, line in enumerate(lines) if staff["name"] in line and "/one" in line and bob not in line)
+    assert suspended < widened, "broken promise P3: the leaver had the group's new folder"
+    assert [node.client(ann).listdir(), client.listdir()] == [[], ["one"]]
 
 
 def test_rights_that_sftpgo_lacks_stay_in_a_group_without_former_values(node, old):

@@ -79,10 +79,11 @@ class Ldap(OpenLdap):
 
 
 class Site(FtpCluster):
-    def start(self, ldap, waits_for_import=False):
+    def start(self, ldap, waits_for_import=False, nodes=1):
         self.ldap, self.waits_for_import, self.homes = ldap, waits_for_import, self.folder / "files/corp"
         settings = "[sftp]\ndurability = 'none'\nfile_events = false\n"
-        super().start(settings, nodes=1, per_node={0: self.directory(LDAP_GROUPS)}, listeners={"off": {"tls": "off"}})
+        per_node = dict.fromkeys(range(nodes), self.directory(LDAP_GROUPS))
+        super().start(settings, nodes=nodes, per_node=per_node, listeners={"off": {"tls": "off"}})
 
         share = self.folder / "files/share"
         share.mkdir()
@@ -132,14 +133,16 @@ class Site(FtpCluster):
             *map(json.dumps, [permissions, groups, filters]),
         )
 
-    def run_round(self, *options):
-        """Returns all that the command prints."""
+    def import_words(self):
         source = ["--source", "crm", "--url-file", self.url_file, "--table", "partners", "--checked-by", "corp"]
-        fields = [f"--field={column}={column}" for column in COLUMNS]
+        fields = [*(f"--field={column}={column}" for column in COLUMNS), f"--set=public_keys={self.public_key}"]
         applying = ["--plan", self.folder / "crm.plan", "--skip-refused", "--disable-at-most", 100, "--apply"]
         connection = ["--endpoint", self.admins[0], "--token-file", self.folder / "admin.token"]
-        words = [*source, *fields, *applying, *options, *connection]
-        return run("sh", "-c", '"$@" 2>&1', "sh", PROGRAM, "import", "sql", *words)
+        return ["import", "sql", *source, *fields, *applying, *connection]
+
+    def run_round(self, *options):
+        """Returns all that the command prints."""
+        return run("sh", "-c", '"$@" 2>&1', "sh", PROGRAM, *self.import_words(), *options)
 
     def set_status(self, who, name, is_open):
         """Returns whether the node accepts the change from `who`, which is `admin` or `tenant`."""
@@ -154,11 +157,11 @@ class Site(FtpCluster):
         return True
 
     def set_restriction(self, who, name, restriction, is_set):
-        """Edits one entry of the record that `who` is shown, as a script does. Returns whether the node accepts it."""
+        """Edits one entry of the record that `who` is shown, as a script does. Returns it, if the node accepts it."""
         rest = self.tenant.rest if who == "tenant" else self.rest
         shown = rest("GET", f"users/{name}")
         if not shown.ok:
-            return False
+            return None
 
         user = shown.json()
         user["groups"] = [group for group in user.get("groups", []) if group["name"] != restriction]
@@ -167,7 +170,7 @@ class Site(FtpCluster):
             user["permissions"][f"/{restriction}"] = ["list"]
         elif is_set:
             user["groups"].append({"name": restriction, "type": 2})
-        return rest("PUT", f"users/{name}", user).ok
+        return user if rest("PUT", f"users/{name}", user).ok else None
 
     def log_in(self, name, way="ftp"):
         """Returns the restrictions that stop an upload, and `share` if its file can be read. `None` is a refusal."""

@@ -69,11 +69,11 @@ class Story:
         self.site.write_row(name, None)
 
     @step
-    def run_round(self):
-        for line in self.site.run_round().splitlines():
+    def run_round(self, overwritten=None):
+        for line in self.site.run_round(*["--overwrite", overwritten] if overwritten else []).splitlines():
             if any(name in line.split() for name in self.accounts):
                 print(f"# {line}")
-        self.judge.read_table(self.rows)
+        self.judge.read_table(self.rows, overwritten)
 
     @step
     def close(self, who, name):
@@ -87,13 +87,17 @@ class Story:
         if who == "admin" and is_accepted:
             account.open_as_admin()
         # The node may refuse a tenant only while another source has the account closed.
-        elif is_accepted or (account.closed_by == {"tenant"} and not account.table_may_refuse):
+        elif is_accepted or account.closed_by == {"tenant"}:
             account.closed_by.discard("tenant")
 
     @step
     def set_restriction(self, who, name, restriction, is_set):
-        if self.is_accepted(who, name, self.site.set_restriction(who, name, restriction, is_set)):
-            include(self.accounts[name].edits, restriction, is_set)
+        account = self.accounts[name]
+        sent = self.site.set_restriction(who, name, restriction, is_set)
+        if self.is_accepted(who, name, sent is not None):
+            include(account.edits, restriction, is_set)
+            if account.closed_by == {"table"}:
+                account.closed_by.add(who)
 
     def is_accepted(self, who, name, answer):
         if not answer:

@@ -45,7 +45,7 @@ class OwnedStory(Story):
 
     @step
     def run_round(self, *options: str) -> None:
-        self.site.run_round(f"--set=public_keys={self.site.public_key}", *options)
+        self.site.run_round(*options)
         self.read_rows = dict(self.rows)
 
     @step

@@ -321,28 +321,39 @@ def test_a_hook_can_be_limited_to_passwords_and_refuse_by_an_error(nodes, name):
 
 
 def test_an_admins_edit_holds_until_the_user_is_handed_back(nodes, name):
-    def after_a_login(number):
-        nodes.answer("auth", name, whole(name, quota_size=number, quota_files=number))
-        assert attempt(nodes, name) == ACCEPTED
+    def after_a_login(size, files, code=ACCEPTED):
+        nodes.answer("auth", name, whole(name, quota_size=size, quota_files=files))
+        assert attempt(nodes, name) == code
         return [nodes.get(f"users/{name}")[field] for field in ["quota_size", "quota_files"]]
 
-    assert after_a_login(10) == [10, 10]
+    assert after_a_login(10, 10) == [10, 10]
     nodes.cli("user", "update", name, "--quota-files", "3")
-    assert after_a_login(20) == [20, 3]
-    nodes.cli("user", "update", name, "--disable")
-    assert attempt(nodes, name) == REFUSED and len(nodes.hooks.asked["auth", name]) == 2
-    assert json.loads(nodes.cli("directory", "list"))[0]["edited_users"][name] == ["status", "quota_files"]
+    assert after_a_login(20, 10) == [20, 3]
+    assert json.loads(nodes.cli("directory", "list"))[0]["edited_users"][name] == ["quota_files"]
+
+    after_a_login(20, 30, REFUSED)
+    assert "quota_files: held here" in nodes.get(f"users/{name}")["lockout"]
     nodes.cli("directory", "reset", name)
-    assert after_a_login(30) == [30, 30]
+    assert after_a_login(30, 30) == [30, 30]
+
     nodes.cli("user", "update", name, "--quota-files", "3")
     console = Console(nodes, new_admin(nodes))
     ok(console.log_in())
     page = console.page("directories")
     assert "quota_files" in page
     console.submit(page, "directories/reset", user=name)
-    assert after_a_login(40) == [40, 40]
+    assert after_a_login(40, 40) == [40, 40]
     nodes.cli("user", "update", name, "--checked-by", "gone")
     assert attempt(nodes, name) == UNAVAILABLE and nodes.directory("gone")["state"] == "missing"
+
+
+def test_a_key_that_an_admin_has_removed_stays_out_although_the_hook_gives_it(nodes, name):
+    nodes.answer("auth", name, whole(name, public_keys=[nodes.public_key]))
+    nodes.client(name).leave()
+
+    ok(nodes.rest("PUT", f"users/{name}", nodes.get(f"users/{name}") | {"public_keys": []}))
+
+    pytest.raises(paramiko.AuthenticationException, nodes.client, name)
 
 
 @pytest.mark.parametrize("exempt_by", ["user", "group", "other hook"])

@@ -1,12 +1,12 @@
-"""Tests imported users whose LDAP server also gives groups and keys, and creates users."""
+"""Tests imported users whose LDAP server gives groups and keys to its own users."""
 
 import json
 import uuid
 
 import pytest
 from ldap_recipes import BASE, OPENLDAP, ExampleLdap
-from support.directories import ACCEPTED, REFUSED, UNAVAILABLE, attempt, reason
-from support.processes import run
+from support.directories import ACCEPTED, REFUSED, attempt, reason
+from support.processes import soon
 from support.servers import ok
 from tables import TableNode, line_of
 
@@ -49,61 +49,47 @@ def name(node):
     name = "u" + uuid.uuid4().hex[:12]
     yield name
     if name in node.cli("import", "list"):
-        node.cli("import", "unfollow", name)
+        node.cli("import", "unfollow", name, "--force")
 
 
 def set_member(ldap, group, person, action="add"):
     ldap.change(f"cn={group},ou=groups,{BASE}", "changetype: modify", f"{action}: member", f"member: {person}")
 
 
-def test_a_group_replaces_no_imported_home_and_a_round_names_whom_it_has_moved(node, ldap, name):
-    moved = f"{name}-moved"
-    for user in [name, moved]:
-        set_member(ldap, "team", ldap.person(user))
-    node.listing(moved)
-    (node.files.folder / "team/salaries.csv").touch()
-    rows = [{"username": user, "home_dir": node.home(user, "orders.csv")} for user in [name, moved]]
+def test_the_directory_only_checks_an_imported_user(node, ldap, name):
+    person = ldap.person(name, f"sshPublicKey: {node.public_key}")
+    for group in ["team", "audit"]:
+        set_member(ldap, group, person)
+    ldap.person(f"{name}-rowless")
 
-    plan = node.imports(name, rows, *CHECKED)
-    assert "group team counts as a secondary one" in line_of(plan, name)
-    assert [node.listing(user) for user in [name, moved]] == [["orders.csv"], ["salaries.csv"]]
+    plan = node.imports(name, [{"username": name, "home_dir": node.home(name, "orders.csv")}], *CHECKED)
+    revision = node.get(f"users/{name}")["revision"]
 
-    plan = node.imports(name, rows, *CHECKED)
-    assert f"its home is {node.files.folder}/team" in line_of(plan, moved)
-    assert f"replaced the imported home of {moved}\n" in plan
-    assert [node.listing(user) for user in [name, moved]] == [["orders.csv"], ["salaries.csv"]]
+    assert "only checks the credentials" in plan
+    assert node.listing(name) == ["orders.csv"] and not node.admits_key(name) and node.groups(name) == []
+    assert node.get(f"users/{name}")["revision"] == revision
+    assert attempt(node, f"{name}-rowless") == REFUSED and "creates no user" in reason(node, f"{name}-rowless")
 
 
-def test_a_retired_source_hands_over_the_groups_that_restrict_nothing(node, ldap, name):
-    member = f"{name}-member"
-    ldap.person(name)
-    person = ldap.person(member)
-    set_member(ldap, "audit", person)
-    groups = [{"name": "auditors", "type": 2}, {"name": "office", "type": 2}]
-    plan = node.imports(name, [{"username": user, "groups": groups} for user in [name, member]], *CHECKED)
-    assert "can never remove them from the users who have them from the import: auditors, office." in plan
+def test_a_retired_source_hands_over_its_users_unless_that_lifts_a_limit_or_moves_a_home(node, ldap, name):
+    member, limited, moved = (f"{name}-{case}" for case in ["member", "limited", "moved"])
+    people = {user: ldap.person(user) for user in [name, member, limited, moved]}
+    set_member(ldap, "audit", people[member])
+    set_member(ldap, "team", people[moved])
+    groups = {name: "auditors", member: "auditors", limited: "office", moved: "auditors"}
+    rows = [{"username": user, "groups": [{"name": group, "type": 2}]} for user, group in groups.items()]
+    node.imports(name, rows, *CHECKED)
 
-    assert "auditors, office" in node.command("import", "unfollow", name)
-    plan = json.loads(node.cli("import", "unfollow", name, "--groups-to-directory"))
-    assert [(one["group"], one["verdict"]) for one in plan] == [("auditors", "hand over"), ("office", "keep")] * 2
-    assert node.listing(name) == node.listing(member) == ["books"]
+    node.command("import", "unfollow", name)
 
-    node.command("import", "unfollow", name, "--groups-to-directory", "--apply")
     assert [node.listing(user) for user in [name, member]] == [[], ["books"]]
-    set_member(ldap, "audit", person, "delete")
-    assert node.listing(member) == [] and node.groups(member) == node.groups(name) == ["office", "partners"]
+    assert attempt(node, limited) == attempt(node, moved) == REFUSED
+    assert "allowed_ip" in node.show(limited)["lockout"] and "home_dir" in node.show(moved)["lockout"]
 
-
-def test_a_person_can_leave_a_primary_group_that_was_handed_over(node, ldap, name):
-    person = ldap.person(name)
-    set_member(ldap, "audit", person)
-    node.imports(name, [{"username": name, "groups": [{"name": "auditors", "type": 1}]}], *CHECKED)
-    assert node.listing(name) == ["books"]
-    node.command("import", "unfollow", name, "--groups-to-directory", "--apply")
-
-    set_member(ldap, "audit", person, "delete")
-
-    assert node.listing(name) == []
+    node.command("user", "take-over", limited)
+    node.command("directory", "reset", moved)
+    assert attempt(node, limited) == attempt(node, moved) == ACCEPTED
+    assert [node.groups(user) for user in [limited, moved]] == [["office"], ["team"]]
 
 
 def test_a_round_leaves_a_later_user_of_a_deleted_rows_name(node, name):
@@ -118,40 +104,16 @@ def test_a_round_leaves_a_later_user_of_a_deleted_rows_name(node, name):
     assert node.admits_key(name)
 
 
-def test_the_directory_removes_only_the_keys_that_it_has_had(node, ldap, name, tmp_path):
-    keys = {key: tmp_path / key for key in ["row", "next", "entry", "both"]}
-    for file in keys.values():
-        run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", file)
-    lines = {key: file.with_suffix(".pub").read_text().strip() for key, file in keys.items()}
-
-    def working():
-        return [key for key, file in keys.items() if node.admits_key(name, file)]
-
-    person = ldap.person(name)
-    node.imports(name, [{"username": name, "public_keys": [lines["row"], lines["both"]]}], *CHECKED)
-    assert working() == ["row", "both"]
-    ldap.replace(person, "sshPublicKey", lines["entry"], lines["both"])
-    assert working() == ["row", "entry", "both"]
-    node.imports(name, [{"username": name, "public_keys": [lines["next"], lines["both"]]}], *CHECKED)
-    assert working() == ["next", "entry", "both"]
-    ldap.replace(person, "sshPublicKey")
-    assert working() == ["next"]
-
-
-def test_the_plan_and_the_refused_logins_say_why_the_directory_keeps_a_user_out(node, ldap, name):
+def test_the_plan_says_why_the_directory_keeps_a_user_out(node, ldap, name):
     absent, misspelled = f"{name}-absent", f"{name}-misspelled"
-    set_member(ldap, "office", ldap.person(name))
     rows = [
-        {"username": name, "checked_by": "corp", "allowed_ip": "127.0.0.1"},
         {"username": absent, "checked_by": "corp"},
         {"username": misspelled, "checked_by": "crop"},
     ]
 
     plan = node.imports(name, rows, "--apply")
 
-    assert "lift a limit on allowed_ip" in line_of(plan, name)
     assert "does not know this user" in line_of(plan, absent) and "no directory crop" in line_of(plan, misspelled)
-    assert attempt(node, name) == UNAVAILABLE and "lift a limit on allowed_ip" in reason(node, name)
 
 
 def test_a_row_becomes_read_only_in_one_round(node, ldap, name):
@@ -174,7 +136,7 @@ def test_no_other_name_of_an_entry_leads_past_its_row(node, ldap, name):
     node.imports(name, rows, *CHECKED)
     node.cli("user", "remove", removed.upper())
 
-    assert [attempt(node, typed) for typed in [name, closed, removed]] == [REFUSED, REFUSED, UNAVAILABLE]
+    assert [attempt(node, typed) for typed in [name, closed, removed]] == [REFUSED] * 3
     assert [attempt(node, typed) for typed in [f"{name}@example.com", name]] == [ACCEPTED] * 2
     assert not any(node.rest("GET", f"users/{user}").ok for user in [name, closed, removed])
 
@@ -211,25 +173,28 @@ def test_a_put_without_groups_leaves_the_groups_with_which_ldap_restricts(node, 
     assert attempt(node, name) == ACCEPTED
 
 
-def test_a_reset_clears_the_edits_that_grant_and_names_the_others(node, ldap, name):
-    set_member(ldap, "office", ldap.person(name))
-    node.listing(name)
-    granting = {
-        "virtual_folders": [{"name": "books", "virtual_path": "/books"}],
-        "public_keys": [node.public_key],
-        "filters": {"checked_by": "corp", "allowed_ip": ["192.0.2.0/24"], "portal": ["files"]},
-    }
-    groups = [*node.get(f"users/{name}")["groups"], {"name": "auditors", "type": 2}, {"name": "barred", "type": 2}]
-    restricting = {"permissions": {"/": ["list"]}, "quota_files": 5, "groups": groups}
-    ok(node.rest("PUT", f"users/{name}", node.get(f"users/{name}") | granting | restricting))
+def test_an_edit_of_the_directorys_groups_is_held_until_an_admin_chooses(node, ldap, name):
+    taken = f"{name}-taken"
+    for user in [name, taken]:
+        person = ldap.person(user)
+        set_member(ldap, "office", person)
+        node.listing(user)
+        assert "held" not in node.command("user", "update", user, "--quota-files", 5)
 
-    printed = node.command("directory", "reset", name)
+        groups = [*node.get(f"users/{user}")["groups"], {"name": "auditors", "type": 2}]
+        answer = ok(node.rest("PUT", f"users/{user}", node.get(f"users/{user}") | {"groups": groups}))
+        assert "groups: this value is now held against the directory corp" in answer.headers["Flotilla-Warning"]
+        assert node.listing(user) == ["books"] and node.show(user)["held_fields"] == ["groups"]
 
-    assert "denied_protocols, permissions, quota_files: edits that restrict stay" in printed
-    assert node.listing(name) == [] and not node.admits_key(name) and attempt(node, name) == REFUSED
-    shown = node.show(name)["effective"]
-    assert (shown["filters"]["allowed_ip"], shown["filters"].get("portal", [])) == (["127.0.0.0/8"], [])
-    assert (shown["permissions"], shown["quota_files"]) == ({"/": ["list"]}, 5)
+        set_member(ldap, "office", person, "delete")
+        assert attempt(node, user) == REFUSED and "suspended by the directory corp" in node.show(user)["lockout"]
+    soon(lambda: node.metric("flotilla_import_suspended_users") >= 2, 30)
+
+    node.command("directory", "reset", name)
+    node.command("user", "take-over", taken)
+
+    assert [node.listing(user) for user in [name, taken]] == [[], ["books"]]
+    assert (node.groups(name), node.show(name)["quota_files"]) == (["partners"], 5)
 
 
 def test_the_table_opens_a_user_who_got_a_role_while_it_was_closed(node, name):
@@ -241,12 +206,3 @@ def test_the_table_opens_a_user_who_got_a_role_while_it_was_closed(node, name):
     node.imports(name, [row | {"status": 1}], "--apply")
 
     assert node.admits_key(name)
-
-
-def test_a_directory_that_would_change_an_owned_user_refuses_it(node, ldap, name):
-    ldap.person(name)
-
-    plan = node.imports(name, [{"username": name}], "--owns-users", *CHECKED)
-
-    assert "set credentials_only" in line_of(plan, name)
-    assert attempt(node, name) == REFUSED and node.groups(name) == []

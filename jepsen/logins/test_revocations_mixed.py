@@ -1,23 +1,22 @@
-"""Gives each user several sources at once. No source may undo what another has said, in any order of steps.
+"""Gives each user several sources at once. Each field has one writer, in any order of steps.
 
 A failed test prints its steps, which can be pasted into a test of their own.
 """
 
 import contextlib
-import json
 import os
 import random
-import re
 
 import pytest
 from mixed_release import restore
 from mixed_sources import LDAP_GROUPS, WAYS, serving
 from mixed_story import Story
 from owned_story import OwnedStory
-from support.directories import REFUSED, attempt, reason, whole
+from support.directories import REFUSED, attempt, reason
+from support.processes import CommandFailed
 from support.servers import ok
+from tables import line_of
 
-# It has logins after a closed row, an imported group, a refused row, a takeover and a deleted LDAP group.
 GATE_SEED = 1165
 FIRST_SEED = int(os.environ.get("FLOTILLA_SEED", "1"))
 LONG_SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FLOTILLA_SEEDS", "20")))
@@ -47,7 +46,7 @@ class RandomSteps:
         self.weights = {
             self.log_in: 30,
             self.change_row: 22,
-            story.run_round: 14,
+            self.run_round: 14,
             self.change_membership: 12,
             self.change_status: 9,
             self.change_restriction: 7,
@@ -72,6 +71,13 @@ class RandomSteps:
     def add_person(self):
         groups = {"staff", *self.some(LDAP_GROUPS)} if self.chance(0.8) else set()
         self.story.add_person(f"user{len(self.story.accounts)}", *sorted(groups & self.story.judge.ldap_groups))
+
+    def run_round(self):
+        # LDAP creates users only before the first round, so that round often waits.
+        if self.story.judge.creates_users and self.chance(0.7):
+            self.log_in()
+        else:
+            self.story.run_round(self.somebody() if self.chance(0.2) else None)
 
     def log_in(self):
         self.story.log_in(self.somebody(), self.random.choices(WAYS, [4, 1, 1])[0])
@@ -132,6 +138,9 @@ class OwnedSteps(RandomSteps):
         super().__init__(story, seed)
         self.weights |= {story.undo_and_repeat: 5, self.take_over_and_back: 5}
 
+    def run_round(self):
+        self.story.run_round()
+
     def take_over_and_back(self):
         self.story.take_over_and_back(self.somebody(), self.random.choice(["admin-group", "admin-rule"]))
 
@@ -145,7 +154,7 @@ def seeds():
 
 
 @pytest.mark.parametrize("seed", seeds())
-def test_no_source_undoes_what_another_has_said(begin, seed):
+def test_a_user_has_the_rights_that_its_fields_writers_gave_or_is_kept_out(begin, seed):
     story = begin(waits_for_import=seed % 2 == 0)
     steps = RandomSteps(story, seed)
     for _ in range(PEOPLE_AT_ONCE):
@@ -161,6 +170,8 @@ def test_no_source_undoes_what_another_has_said(begin, seed):
         story.write_row(name, is_open=True, is_refused=False, has_role=has_role(name))
     story.run_round()
     for name, account in story.accounts.items():
+        if account.is_suspended or account.may_be_suspended or account.writer == "ldap":
+            story.run_round(name)
         if account.is_locked:
             story.set_locked(name, False)
         if "staff" not in account.ldap_groups:
@@ -197,95 +208,62 @@ def test_with_both_switches_a_user_has_the_rights_of_its_row_or_is_kept_out(begi
         assert [story.log_in(name, way) for way in WAYS] == [story.rows[name].gives] * len(WAYS)
 
 
-def test_a_login_undoes_nothing_that_a_round_or_an_admin_has_said(story):
-    for name in ["closed", "dropped", "member"]:
-        story.add_person(name, "staff", "common-group")
-        story.write_row(name, gives=["table-group", "common-group"])
-    story.run_round()
-    story.set_restriction("admin", "member", "admin-group", True)
-    assert story.log_in("member") == {"table-group", "common-group", "admin-group"}
-    assert story.log_in("closed") and story.log_in("dropped")
-
-    story.write_row("closed", is_open=False)
-    story.delete_row("dropped")
-    story.write_row("member", gives=["table-group"])
-    story.run_round()
-    assert [story.log_in(name, way) for name in ["closed", "dropped"] for way in WAYS] == [None] * 6
-    assert story.log_in("member") == {"table-group", "common-group", "admin-group"}
-
-    story.set_member("member", "common-group", False)
-    story.open("admin", "closed")
-    assert story.log_in("member") == {"table-group", "admin-group"}
-    assert story.log_in("closed") == {"table-group", "common-group"}
-
-
 def test_a_missing_group_matches_nobody_and_a_lost_mapping_gives_nothing(begin):
     story = begin()
     story.add_person("stranger")
     story.add_person("reader", "staff", "share")
     story.add_person("member", "staff", "ldap-group")
-    story.write_row("member", gives=["table-group"])
-    story.run_round()
     assert story.log_in("reader") == {"share"}
 
     story.delete_ldap_group("share")
     assert story.log_in("stranger") is None and story.log_in("reader") == set()
-    assert story.log_in("member") == {"table-group", "ldap-group"}
+    assert story.log_in("member") == {"ldap-group"}
 
     story.map_groups("staff")
-    assert story.log_in("member") == {"table-group"}
+    assert story.log_in("member") == set()
 
 
-def test_a_directory_creates_no_user_whose_row_is_refused_or_still_to_come(begin):
+def test_a_directory_creates_no_user_until_its_source_is_retired(begin):
     story = begin(waits_for_import=True)
-    for name in ["closed", "limited", "new"]:
+    site = story.site
+    for name in ["refused", "limited", "rowless"]:
         story.add_person(name, "staff")
-    story.write_row("closed", is_open=False, is_refused=True)
-    story.write_row("limited", gives=["table-rule"], is_refused=True)
+    story.write_row("refused", is_open=False, is_refused=True)
+    story.write_row("limited", gives=["table-rule"])
     assert story.log_in("limited") is None
 
     story.run_round()
-    assert [story.log_in(name) for name in story.accounts] == [None] * 3
+    assert [story.log_in(name) for name in story.accounts] == [None, {"table-rule"}, None]
+    pytest.raises(CommandFailed, site.cli, "import", "unfollow", "crm").match("rows without a user")
 
-    story.write_row("closed", is_refused=False)
-    story.write_row("limited", is_refused=False)
+    story.write_row("refused", is_refused=False)
     story.run_round()
-    assert [story.log_in(name) for name in story.accounts] == [None, {"table-rule"}, set()]
+    site.cli("import", "unfollow", "crm")
+    assert [site.log_in(name) for name in story.accounts] == [None, {"table-rule"}, set()]
 
 
-def test_a_round_takes_a_directorys_user_over_and_keeps_an_admins_edits(story):
+def test_a_round_disables_a_directorys_user_until_its_row_overwrites_it(begin):
+    story = begin()
     for name in ["former", "disabled", "limited"]:
         story.add_person(name, "staff", "ldap-group")
         story.log_in(name)
         story.write_row(name, is_open=name != "former", gives=["table-group", "table-rule"])
     story.close("admin", "disabled")
-    story.set_restriction("admin", "limited", "admin-group", True)
-    story.set_restriction("admin", "limited", "admin-rule", True)
 
     story.run_round()
+    assert [story.log_in(name) for name in story.accounts] == [None] * 3
 
-    assert story.log_in("former") is None and story.log_in("disabled") is None
-    assert story.log_in("limited") == {"ldap-group", "table-group", "table-rule", "admin-group", "admin-rule"}
+    for name in story.accounts:
+        story.run_round(name)
+    assert [story.log_in(name) for name in story.accounts] == [None, None, {"table-group", "table-rule"}]
 
 
-def test_a_round_disables_a_directorys_user_whose_row_is_marked_as_deleted(story):
+def test_a_directory_creates_no_user_whose_row_is_marked_as_deleted(begin):
+    story = begin()
     site = story.site
-    for name in ["gone", "reused"]:
+    for name in ["gone", "left", "purged"]:
         story.add_person(name, "staff")
-        story.log_in(name)
-    table = site.folder / "marked.csv"
-    table.write_text(f"login,home,deleted\ngone,,1\nreused,,1\nreused,{site.homes}/reused,0\n")
-
-    plan = ["--plan", site.folder / "marked.plan"]
-    site.cli("import", "csv", table, "--field=deleted=deleted", "--checked-by", "corp", *plan, "--apply")
-
-    assert site.log_in("gone") is None and site.log_in("reused") == set()
-
-
-def test_a_directory_creates_no_user_whose_row_is_marked_as_deleted(story):
-    site = story.site
-    for name in ["left", "purged", "rowless"]:
-        story.add_person(name, "staff")
+    story.log_in("gone")
 
     def import_rows(*deleted):
         table = site.folder / "leavers.csv"
@@ -293,14 +271,12 @@ def test_a_directory_creates_no_user_whose_row_is_marked_as_deleted(story):
         options = ["--source", "leavers", "--field=deleted=deleted", "--checked-by", "corp"]
         site.cli("import", "csv", table, *options, "--plan", site.folder / "leavers.plan", "--apply")
 
-    import_rows("Left", "purged")
-    assert [attempt(site, name) for name in ["left", "LEFT", "purged"]] == [REFUSED] * 3
-    assert "marked as deleted" in reason(site, "left")
-    assert site.log_in("rowless") == set()
-
-    import_rows("Left")
+    import_rows("gone", "Left", "purged")
+    import_rows("gone", "Left")
     site.cli("import", "unfollow", "leavers")
-    assert site.log_in("left") is None and site.log_in("purged") == set()
+    assert [attempt(site, name) for name in ["gone", "left", "LEFT"]] == [REFUSED] * 3
+    assert "marked as deleted" in reason(site, "left")
+    assert site.log_in("purged") == set()
 
     site.cli("import", "undo", "leavers", "--all")
     assert site.log_in("left") == set()
@@ -312,65 +288,29 @@ def test_a_directory_removes_its_groups_from_a_loaded_user(story, is_removed):
     name = f"loaded{int(is_removed)}"
     story.add_person(name, "staff", "share")
     story.log_in(name)
-    story.set_restriction("admin", name, "common-group", True)
     dump = site.get("dumpdata?output-data=1&scopes=users")
     dump["users"] = [user for user in dump["users"] if user["username"] == name]
 
     site.ldap.set_member(name, "share", False)
-    assert site.log_in(name) == {"common-group"}
+    assert site.log_in(name) == set()
     if is_removed:
         site.cli("user", "remove", name, "--may-return")
     ok(site.rest("POST", "loaddata", dump))
 
-    assert site.log_in(name) == {"common-group"}
+    assert site.log_in(name) == set()
 
 
-def test_a_row_and_a_group_that_lift_each_others_limits_keep_the_user_out(story):
+def test_ldap_lifts_no_restriction_of_a_user_whom_an_admin_has_added(story):
     site = story.site
-    for name in ["known", "first"]:
-        story.add_person(name, "staff", "ldap-group")
-    group = site.get("groups/ldap-group")
-
-    def let_group_allow(*ranges):
-        settings = group["user_settings"] | {"filters": {"allowed_ip": ranges}}
-        ok(site.rest("PUT", "groups/ldap-group", group | {"user_settings": settings}))
-
-    def run_round(**allowed):
-        users = [
-            whole(name, home_dir=str(site.homes / name), filters={"allowed_ip": allowed[name]}) for name in allowed
-        ]
-        dump = site.folder / "limits.json"
-        dump.write_text(json.dumps({"users": users}))
-        site.cli("import", "sftpgo", dump, "--checked-by", "corp", "--plan", dump.with_suffix(".plan"), "--apply")
-
-    def check(name):
-        return site.get(f"users/{name}/access?address=127.0.0.1")
-
-    let_group_allow("127.0.0.0/8")
-    try:
-        run_round(known=["127.0.0.0/8"], first=["127.0.0.1/32"])
-        assert not check("first")["allowed"] and "allowed_ip" in str(check("first"))
-        assert site.log_in("first") is None
-        assert check("known")["allowed"] and site.log_in("known") == {"ldap-group"}
-
-        wider = ["127.0.0.0/8", "192.0.2.0/24"]
-        let_group_allow(*wider)
-        run_round(known=["127.0.0.0/8"], first=wider)
-        assert "suspended" in str(check("known")) and "would lift each other" in str(check("known"))
-        assert [site.log_in(name) for name in ["known", "first"]] == [None, {"ldap-group"}]
-
-        run_round(known=wider, first=wider)
-        assert site.log_in("known") == {"ldap-group"}
-    finally:
-        ok(site.rest("PUT", "groups/ldap-group", group))
-
-
-def test_a_login_keeps_the_groups_of_a_user_whom_an_admin_has_added(story):
     story.add_person("added", "staff", "ldap-group")
-    home = ["--home-dir", story.site.homes / "added"]
-    story.site.cli("user", "add", "added", "--no-password", "--checked-by", "corp", "--group", "admin-group", *home)
+    home = ["--home-dir", site.homes / "added"]
+    site.cli("user", "add", "added", "--no-password", "--checked-by", "corp", "--group", "admin-group", *home)
 
-    assert story.site.log_in("added") == {"ldap-group", "admin-group"}
+    assert site.log_in("added") is None
+    assert "would lift a limit" in site.get("users/added")["lockout"]
+
+    site.cli("directory", "reset", "added")
+    assert site.log_in("added") == {"ldap-group"}
 
 
 def test_a_tenant_cannot_take_the_name_of_a_person_whom_ldap_would_admit(story):
@@ -387,16 +327,12 @@ def test_a_tenant_cannot_take_the_name_of_a_person_whom_ldap_would_admit(story):
 
 
 @pytest.mark.long
-def test_the_first_round_after_an_upgrade_corrects_or_names_whom_logins_have_widened(begin):
+def test_the_first_round_after_an_upgrade_leaves_nobody_what_logins_have_widened(begin):
     site = begin().site
     restore(site)
 
     printed = site.run_round()
 
-    # The old release has this remark too, and it blames an admin's edit.
-    remarks = re.sub(r"(?m)^.* unchanged +(-|keeps what was edited here: [\w, ]+)$", "", printed)
-    named = set(re.findall(r"\w+", remarks))
-    rights = {"reopened": None, "dropped": None, "stripped": {"table-group"}, "created": {"table-rule"}}
-    unseen = [name for name in rights if site.log_in(name) != rights[name] and name not in named]
-    assert unseen == [], printed
-    assert site.log_in("unharmed") == {"table-rule"} and "unharmed" not in named, printed
+    rights = {"reopened": None, "dropped": None, "created": None, "unharmed": {"table-rule"}}
+    assert {name: site.log_in(name) for name in rights} == rights, printed
+    assert "held here: groups" in line_of(printed, "stripped")

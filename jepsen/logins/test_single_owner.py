@@ -45,6 +45,7 @@ def test_only_the_source_changes_its_users(node, name):
     ok(node.rest("POST", "roles", {"name": name}))
     tenant = Tenant(node, name)
     row = {"username": name, "password": PASSWORD, "role": name, "filters": {"portal": ["files", "password", "codes"]}}
+    row |= dict.fromkeys(["quota_size", "quota_files", "max_sessions", "public_keys", "home_dir", "description"], "")
     node.imports(name, [row], *CLEAR, "--owns-users", "--apply")
     shown = node.get(f"users/{name}")
     owns = f"the import {name} owns"
@@ -153,7 +154,7 @@ def test_the_switch_lists_no_edit_that_the_row_has_too(node, name):
 
 def test_the_switch_lists_the_edits_and_needs_consent(node, name):
     users = {edit: f"{name}-{edit}" for edit in ["none", "grant", "limit", "password", "key", "closed", "gone"]}
-    same = {"password": PASSWORD, "public_keys": node.public_key, "quota_files": 10}
+    same = {"password": PASSWORD, "public_keys": node.public_key, "quota_files": 10, "max_sessions": 0, "read_only": 0}
     rows = [{"username": user} | same for user in users.values()]
     node.imports(name, rows, *CLEAR, "--apply")
     node.cli("user", "update", users["grant"], "--quota-files", "20")
@@ -188,7 +189,7 @@ def test_the_switch_lists_the_edits_and_needs_consent(node, name):
 
 
 def test_an_undo_of_the_switch_brings_the_edits_back_for_good(node, name):
-    rows = [{"username": name, "password": PASSWORD}]
+    rows = [{"username": name, "password": PASSWORD, "max_sessions": 0}]
     node.imports(name, rows, *CLEAR, "--apply")
     node.cli("user", "update", name, "--max-sessions", "1")
     node.imports(name, rows, *CLEAR, "--owns-users", "--drop-edits", "--apply")
@@ -200,7 +201,8 @@ def test_an_undo_of_the_switch_brings_the_edits_back_for_good(node, name):
 
 
 def test_the_switch_keeps_no_missing_user_with_edits(node, name):
-    rows = [{"username": user, "password": PASSWORD} for user in [name, f"{name}-plain", f"{name}-edited"]]
+    users = [name, f"{name}-plain", f"{name}-edited"]
+    rows = [{"username": user, "password": PASSWORD, "groups": []} for user in users]
     node.imports(name, rows, *CLEAR, "--apply")
     node.cli("user", "update", f"{name}-edited", "--group", "auditors")
 
@@ -259,7 +261,7 @@ def test_an_earlier_plan_makes_no_retired_source_the_owner(node, name, quota_fil
 
 
 def test_a_plan_names_a_later_edit_although_its_source_is_the_owner_by_now(node, name):
-    rows = [{"username": user, "password": PASSWORD} for user in [name, f"{name}-edited"]]
+    rows = [{"username": user, "password": PASSWORD, "max_sessions": 0} for user in [name, f"{name}-edited"]]
     node.imports(name, rows, *CLEAR, "--apply")
     node.imports(name, rows, *CLEAR, "--owns-users", "--plan", f"{name}.earlier")
     node.cli("user", "update", f"{name}-edited", "--max-sessions", "1")
@@ -283,7 +285,8 @@ def test_a_takeover_ends_the_rows_say_and_unfollow_ends_that_of_all_rows(node, n
 
     def run_round(status, *options):
         rows = [(name, status), (closed, 0), (other, 1)]
-        rows = [{"username": user, "password": PASSWORD, "status": status, "role": name} for user, status in rows]
+        same = {"password": PASSWORD, "role": name, "max_sessions": 0}
+        rows = [{"username": user, "status": status} | same for user, status in rows]
         return node.imports(name, rows, *CLEAR, "--apply", *options)
 
     run_round(1, "--owns-users")
@@ -306,7 +309,7 @@ def test_a_takeover_ends_the_rows_say_and_unfollow_ends_that_of_all_rows(node, n
 def test_the_directory_checks_passwords_and_presence_and_stores_only_the_link(node, ldap, name):
     person, stranger, absent = ldap.person(name, f"sshPublicKey: {node.public_key}"), f"{name}-new", f"{name}-absent"
     ldap.person(stranger)
-    rows = [{"username": user, "home_dir": node.home(user, "orders.csv")} for user in [name, absent]]
+    rows = [{"username": user, "home_dir": node.home(user, "orders.csv"), "public_keys": ""} for user in [name, absent]]
     plan = node.imports(name, rows, "--checked-by", "corp", "--owns-users", "--apply")
     assert "does not know this user" in line_of(plan, absent) and f"keep these users out: {absent}\n" in plan
     before = node.get(f"users/{name}")["revision"]
@@ -337,67 +340,27 @@ def test_groups_and_keys_from_the_directory_keep_a_user_out_until_an_admin_decid
         for user in [adopted, dropped]:
             ldap.person(user, f"sshPublicKey: {node.public_key}")
             node.client(user).write("orders.csv", b"x")
-        node.cli("user", "add", name, "--no-password", "--checked-by", "corp")
-
-        found = json.loads(node.cli("directory", "leftovers", "corp"))
-        assert [(one["username"], one["groups"], len(one["keys"])) for one in found] == [
-            (user, ["partners"], 1) for user in [adopted, dropped]
-        ]
-        assert found[0]["restricted"] == ["quota_files"]
-        assert node.get("directories/leftovers?directory=corp")["users"] == found
-        node.command("directory", "leftovers", "crop", code=2)
 
         node.configure(0, node.localize(RECIPE, ldap))
         node.restart(0)
-        assert attempt(node, dropped) == REFUSED and "directory leftovers corp" in reason(node, dropped)
+        assert attempt(node, dropped) == REFUSED and "user take-over" in reason(node, dropped)
         assert not node.admits_key(adopted)
 
-        node.command("directory", "leftovers", "corp", "--adopt", adopted)
-        assert attempt(node, dropped) == REFUSED
-        node.command("directory", "leftovers", "corp", "--drop")
-        assert node.listing(adopted) == node.listing(dropped) == ["orders.csv"]
-        assert [(node.admits_key(user), node.groups(user)) for user in [adopted, dropped]] == [
-            (True, ["partners"]),
-            (False, []),
-        ]
-
+        node.command("user", "take-over", adopted)
+        assert node.admits_key(adopted) and node.groups(adopted) == ["partners"]
         assert "nothing to reset" in node.command("directory", "reset", adopted, code=2)
 
         # A table that arrives later closes the users that LDAP has created, until it may replace them.
-        rows = [{"username": user, "home_dir": node.show(user)["home_dir"]} for user in [adopted, dropped]]
+        rows = [{"username": dropped, "home_dir": node.show(dropped)["effective"]["home_dir"]}]
         plan = node.imports(name, rows, "--checked-by", "corp", "--owns-users", "--apply")
         assert "a directory has created the user" in line_of(plan, dropped)
-        assert attempt(node, adopted) == attempt(node, dropped) == REFUSED
 
         node.imports(name, rows, "--checked-by", "corp", "--owns-users", "--overwrite", "*", "--apply")
-        assert node.listing(dropped) == ["orders.csv"] and node.groups(adopted) == []
+        assert node.listing(dropped) == ["orders.csv"] and node.groups(dropped) == [] and not node.admits_key(dropped)
 
-
-def test_no_undo_or_takeover_brings_back_a_key_of_the_directory(tmp_path, ldap, name):
-    # An owning source replaces the user that the directory has created. After the undo, that user is back, but it is
-    # disabled, and lacks the directory's groups and keys.
-    for node in TableNode(tmp_path).serve(OPENLDAP, ldap):
-        undone, taken, dropped, created = users = [f"{name}-{case}" for case in ["undone", "taken", "dropped", "new"]]
-        rows = [{"username": user, "home_dir": node.home(user)} for user in users]
-        node.imports(name, rows[:3], "--checked-by", "corp", "--apply")
-        for user in users:
-            ldap.person(user, f"sshPublicKey: {node.public_key}")
-            assert node.admits_key(user)
-        node.configure(0, node.localize(RECIPE, ldap))
-        node.restart(0)
-
-        owning = ["--checked-by", "corp", "--owns-users", "--drop-edits", "--overwrite", created, "--apply"]
-        node.imports(name, [rows[0], rows[3]], *owning)
-        node.command("user", "take-over", taken)
-        node.command("user", "update", taken, "--enable")
-        assert attempt(node, taken) == REFUSED and "directory leftovers" in reason(node, taken)
-        node.command("directory", "leftovers", "corp", "--adopt", dropped, code=2)
-        node.command("directory", "leftovers", "corp", "--drop")
-
+        # The undo brings back the key, which LDAP could no longer revoke.
         node.command("import", "undo", name)
-
-        assert [attempt(node, user) for user in [undone, taken, created]] == [ACCEPTED, ACCEPTED, REFUSED]
-        assert not any(node.show(user)["public_keys"] for user in users)
+        assert not node.admits_key(dropped)
 
 
 def test_a_lookup_creates_no_user_whom_a_directory_is_to_check(tmp_path, ldap, name):

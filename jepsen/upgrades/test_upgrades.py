@@ -101,8 +101,22 @@ def test_all_data_of_a_release_is_there(site, release):
 
     if "imports" in expected["records"]:
         finish_upload(site)
-        site.cli("import csv users.csv --source table --password-format all-clear --apply")
-        assert site.show("user show ivy")["description"] == "edited"
+        assert_edit_is_held(site)
+
+
+def assert_edit_is_held(site):
+    run_round = "import csv users.csv --source table --password-format all-clear --apply"
+    site.cli(run_round)
+    assert site.show("user show ivy")["description"] == "edited"
+    site.log_in("ivy", password=PASSWORD)
+
+    table = TOP / "users.csv"
+    table.write_text(table.read_text().replace(",first", ",changed"))
+    site.cli(run_round)
+    assert "description: held here" in site.show("user show ivy")["lockout"]
+
+    site.cli(run_round + " --overwrite ivy")
+    site.log_in("ivy", password=PASSWORD)
 
 
 def finish_upload(site):

@@ -18,7 +18,6 @@ use flotilla_api::service::records::preview::flaws_of_settings;
 use flotilla_api::sources::directories::{Answer, AnswerOutcome, DirectoryBounds, DirectoryLogins};
 use flotilla_api::{Code, Service};
 use flotilla_auth::password::MAX_PASSWORD_BYTES;
-use flotilla_model::Name;
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, Finding, LoginUnavailable, Question};
 use flotilla_session::credentials::recheck::RecheckPolicy;
@@ -40,8 +39,6 @@ const DEFAULT_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 struct Configured {
     source: Box<dyn Source>,
     bounds: DirectoryBounds,
-    /// The groups that have a `member_of`.
-    mapped_groups: Vec<Name>,
     timeout: Duration,
     recheck_policy: RecheckPolicy,
     permits: Semaphore,
@@ -68,7 +65,6 @@ pub fn open(config: &Config, service: &Arc<Service>, stores: &Arc<UserStores>) -
         all.push(Arc::new(Configured {
             source: source(section, Arc::downgrade(service)).with_context(|| format!("directory {}", section.name))?,
             bounds: bounds(section),
-            mapped_groups: mapped_groups(section),
             timeout: Duration::from_secs(section.timeout_seconds),
             recheck_policy: recheck_policy(section),
             permits: Semaphore::new(MAX_QUESTIONS),
@@ -115,19 +111,28 @@ fn recheck_policy(section: &DirectorySection) -> RecheckPolicy {
     }
 }
 
-fn mapped_groups(section: &DirectorySection) -> Vec<Name> {
-    let mapped = section.groups.iter().filter(|group| group.member_of.is_some());
-    mapped.filter_map(|group| flotilla_auth::name::record_name(&group.name).ok()).collect()
+/// Returns the fields that a server writes, or `None` for a hook.
+fn written_fields(section: &DirectorySection) -> Option<Vec<&'static str>> {
+    let has_keys = section.ldap.as_ref().is_some_and(|ldap| ldap.key_attribute.is_some());
+    let all = [
+        ("groups", !section.groups.is_empty()),
+        ("public_keys", has_keys),
+        ("home_dir", section.kind == DirectoryKind::Tahoe),
+    ];
+
+    let is_server = matches!(section.kind, DirectoryKind::Ldap | DirectoryKind::Tahoe);
+    is_server.then(|| all.into_iter().filter_map(|(field, is_written)| is_written.then_some(field)).collect())
 }
 
 fn bounds(section: &DirectorySection) -> DirectoryBounds {
+    let fields = written_fields(section);
     let section = section.clone();
     DirectoryBounds {
         name: section.name,
         new_users_only: section.new_users_only,
         credentials_only: section.credentials_only,
         after_import: section.after_import.and_then(|name| flotilla_auth::name::record_name(&name).ok()),
-        is_hook: !matches!(section.kind, DirectoryKind::Ldap | DirectoryKind::Tahoe),
+        fields,
         home_below: section.home_below,
         stores: if section.kind == DirectoryKind::Tahoe { vec![section.gateway] } else { section.allowed_stores },
         folders: section.allowed_folders,
@@ -154,8 +159,8 @@ impl Directory for Configured {
         !self.bounds.credentials_only
     }
 
-    fn mapped_groups(&self) -> &[Name] {
-        &self.mapped_groups
+    fn written_fields(&self) -> Option<&[&'static str]> {
+        self.bounds.fields.as_deref()
     }
 
     fn recheck_policy(&self) -> RecheckPolicy {
@@ -171,18 +176,12 @@ impl Directory for Configured {
         let is_outage = verdict.as_ref().is_err_and(|error| error.is::<Outage>());
         let verdict = verdict.map_err(|error| format!("{error:#}"));
 
-        let demotion = match (&verdict, &answer) {
-            (Ok(DirectoryVerdict::Accepted(user)), Some(answer)) => answer.demotion(user),
-            _ => None,
-        };
-        let (entry, mut warnings) = answer.map(|answer| (answer.entry, answer.warnings)).unwrap_or_default();
-        warnings.extend(demotion.clone());
-
+        let (entry, warnings) = answer.map(|answer| (answer.entry, answer.warnings)).unwrap_or_default();
         let mut notes = Vec::from_iter(entry.iter().map(|entry| format!("the entry is {}", entry.dn)));
         notes.extend(entry.iter().flat_map(|entry| &entry.member_of).map(|dn| format!("it is a member of {dn}")));
         let is_unknown = matches!(&verdict, Ok(DirectoryVerdict::Refused(why)) if why.ends_with(source::NO_SUCH_USER));
         let notes = [notes, warnings].concat();
-        Some(Finding { entry: entry.map(|entry| entry.id), is_unknown, is_outage, demotion, notes, verdict })
+        Some(Finding { entry: entry.map(|entry| entry.id), is_unknown, is_outage, notes, verdict })
     }
 
     async fn log_in(&self, question: &Question<'_>) -> Result<DirectoryVerdict, LoginUnavailable> {

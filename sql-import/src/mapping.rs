@@ -1,10 +1,11 @@
 //! Mappings from a source's columns to user fields. They come from TOML files, presets and command line options.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
+use flotilla_model::{ByField, UserSpec};
 pub use flotilla_sftpgo::GroupOrder;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -190,19 +191,28 @@ impl Mapping {
 
     /// Returns whether this mapping either supplies the user field `field` or explicitly excludes it.
     pub fn covers(&self, field: &str) -> bool {
-        let feeding = match field {
-            "filters" => &["filters", "allowed_ip", "denied_ip"][..],
-            "permissions" => &["permissions", "writable", "read_only"],
-            "expiration_date" => &["expiration_date", "password_expires"],
-            "status" => &["status", "disabled", "disabled_until", "shell"],
-            "start_directory" => &["filters", "home_dir"],
-            "data_transfer" => &["upload_data_transfer", "download_data_transfer", "total_data_transfer"],
-            _ if crate::fields::FIELDS.iter().any(|known| known.name == field) => &[field],
-            // The other rules are filters.
-            _ => &["filters"],
-        };
         let is_covered = |name: &&str| self.fields.contains_key(*name) || self.excludes(name);
-        feeding.iter().any(is_covered) || field == "public_keys" && self.keys.is_some()
+        feeding(field).iter().any(is_covered) || field == "public_keys" && self.keys.is_some()
+    }
+
+    /// Returns the fields of a user that this mapping writes, even if their cells are empty.
+    pub fn written_fields(&self) -> BTreeSet<String> {
+        let mut written = BTreeSet::new();
+        for field in UserSpec::field_names() {
+            let also = match field {
+                "home_dir" => "filesystem",
+                "allowed_ip" | "denied_ip" | "checked_by" => "filters",
+                _ => field,
+            };
+
+            let has_rule = feeding(field).into_iter().chain([also]).any(|name| self.fields.contains_key(name));
+            let has_keys = field == "public_keys" && self.keys.is_some();
+            let is_left_out = self.excludes(&format!("filters.{field}")) && !self.fields.contains_key(field);
+            if (has_rule || has_keys) && !is_left_out {
+                written.insert(field.to_owned());
+            }
+        }
+        written
     }
 
     pub fn names_column(&self, field: &str) -> bool {
@@ -211,6 +221,21 @@ impl Mapping {
 
     pub(crate) fn excludes(&self, name: &str) -> bool {
         self.without.iter().any(|left| left == name)
+    }
+}
+
+/// Returns the fields of a mapping that can supply a user's field.
+fn feeding(field: &str) -> Vec<&str> {
+    match field {
+        "filters" => vec!["filters", "allowed_ip", "denied_ip"],
+        "permissions" => vec!["permissions", "writable", "read_only"],
+        "expiration_date" => vec!["expiration_date", "password_expires"],
+        "status" => vec!["status", "disabled", "disabled_until", "shell"],
+        "start_directory" => vec!["filters", "home_dir"],
+        "data_transfer" => vec!["upload_data_transfer", "download_data_transfer", "total_data_transfer"],
+        _ if crate::fields::FIELDS.iter().any(|known| known.name == field) => vec![field],
+        // The other rules are filters.
+        _ => vec!["filters"],
     }
 }
 

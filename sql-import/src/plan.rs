@@ -19,10 +19,15 @@ use crate::catalog::Kind;
 use crate::summary::Summary;
 
 /// The first line of every plan file. It holds the format version.
-const MAGIC_LINE: &str = "{\"flotilla_plan\":5}\n";
-/// The first lines of plans from before kinds, merges, suspensions and owners. Such plans are still valid.
-const OLDER_LINES: [&str; 4] =
-    ["{\"flotilla_plan\":1}\n", "{\"flotilla_plan\":2}\n", "{\"flotilla_plan\":3}\n", "{\"flotilla_plan\":4}\n"];
+const MAGIC_LINE: &str = "{\"flotilla_plan\":6}\n";
+/// The first lines of the plans of earlier releases. Such plans are still valid.
+const OLDER_LINES: [&str; 5] = [
+    "{\"flotilla_plan\":1}\n",
+    "{\"flotilla_plan\":2}\n",
+    "{\"flotilla_plan\":3}\n",
+    "{\"flotilla_plan\":4}\n",
+    "{\"flotilla_plan\":5}\n",
+];
 /// The prefix that identifies a line of the plan file as an [`Entry`].
 const ENTRY_PREFIX: &str = "{\"row\":";
 
@@ -41,6 +46,9 @@ pub struct PlanHeader {
     /// Present if the source is to own its users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
+    /// Whether the cluster can disable users before it stores the other records.
+    #[serde(default)]
+    pub disables_first: bool,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -58,10 +66,10 @@ pub struct Ownership {
 pub enum Verdict {
     /// Should be suspended, but --disable-at-most forbids it
     Overdue,
-    /// Cannot log in, because a revocation cannot be applied
+    /// Cannot log in, because a revocation cannot be applied or a held field has changed
     Suspend,
     Refused,
-    /// Created or deleted by hand, changed on both sides, or imported from another source; left unchanged
+    /// Created or deleted by hand, or imported from another source; left unchanged
     Conflict,
     /// No longer at the source
     Disable,
@@ -93,7 +101,16 @@ pub struct Entry {
     pub password_mark: Vec<u8>,
     /// The record to write. Its secrets are sealed with the cluster key.
     pub user: Option<Box<RawValue>>,
-    /// Whether the change keeps the fields that admins have edited.
+    /// The values before and after a change, one line for each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<String>,
+    /// Whether the change replaces the stored user by a new one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renews: bool,
+    /// Whether the disabled user's row has vanished, and the cluster is to record that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_gone: bool,
+    /// Whether the change leaves the held fields.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub merges: bool,
     /// The credentials that a user loses although its row is not imported.
@@ -125,6 +142,9 @@ impl Entry {
             revision: 0,
             password_mark: Vec::new(),
             user: None,
+            changes: Vec::new(),
+            renews: false,
+            is_gone: false,
             merges: false,
             revocation: None,
             narrowing: Vec::new(),

@@ -73,6 +73,9 @@ pub struct Summary {
     /// `None` if the cluster cannot hold a directory back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<Directory>,
+    /// What the source writes, if the cluster has recorded something else.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<Written>,
     /// The defaults that apply where the source has no value.
     #[serde(default)]
     pub assumed: Vec<String>,
@@ -97,6 +100,14 @@ pub struct Directory {
     pub name: String,
     /// Whether the plan leaves a row without a user.
     pub has_waiting_rows: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Written {
+    /// The fields of a user.
+    pub fields: Vec<String>,
+    /// The directories that the rows name.
+    pub directories: Vec<String>,
 }
 
 /// Counts of the users read from the source. Each user counts in exactly one of `enabled`, `disabled` and `expired`.
@@ -171,9 +182,6 @@ impl Summary {
     }
 
     pub fn note_directory(&mut self, name: &str, has_waiting_rows: bool) {
-        if has_waiting_rows && !name.is_empty() {
-            self.notes.push(format!("directory {name} will create no user while a row here has none"));
-        }
         self.directory = Some(Directory { name: name.into(), has_waiting_rows });
     }
 

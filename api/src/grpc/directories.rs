@@ -40,27 +40,6 @@ impl Directories for GrpcAdapter {
         Ok(answer(changed.index, v1::LinkDirectoryUserResponse { result: Some(result(&changed)) }))
     }
 
-    async fn list_leftovers(
-        &self,
-        request: Request<v1::ListLeftoversRequest>,
-    ) -> Result<Response<v1::ListLeftoversResponse>, Status> {
-        let v1::ListLeftoversRequest { directory, after } = request.get_ref();
-        let page = DirectoryLogins::new(&self.service).leftovers(&caller(&request)?, directory, after).await?;
-        Ok(answer(self.service.applied_index(), page))
-    }
-
-    async fn settle_leftovers(
-        &self,
-        request: Request<v1::SettleLeftoversRequest>,
-    ) -> Result<Response<v1::SettleLeftoversResponse>, Status> {
-        let caller = caller(&request)?;
-        let v1::SettleLeftoversRequest { username, adopt, request_id: request } = request.into_inner();
-        let changed = DirectoryLogins::new(&self.service)
-            .settle_leftovers(&caller, request_id(&request)?, &username, adopt)
-            .await?;
-        Ok(answer(changed.index, v1::SettleLeftoversResponse { result: Some(result(&changed)) }))
-    }
-
     async fn reset_directory_user(
         &self,
         request: Request<v1::ResetDirectoryUserRequest>,

@@ -15,7 +15,7 @@ use super::reply::{answer, caller, page_after, page_token};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::activity::logins::numbers;
-use crate::sources::imports::input::{bounded, plan_base, source};
+use crate::sources::imports::input::{bounded, mapped_fields, plan_base, source};
 use crate::sources::imports::{Importer, PlanBase, StepsOutcome, listing, ownership, stale};
 
 /// The prefix that ties a page token to the list of imported users.
@@ -24,8 +24,6 @@ const LIST: &str = "imported";
 const RECORD_LIST: &str = "imported_records";
 /// The number of imported users that `ListImported` examines per page, before it filters them.
 const PAGE: usize = 5_000;
-/// The same for `HandOverGroups`, which may write a log entry for each.
-const HANDOVER_PAGE: usize = 500;
 
 #[flotilla_macros::async_impl]
 impl Imports for GrpcAdapter {
@@ -50,6 +48,12 @@ impl Imports for GrpcAdapter {
             Vec::from_iter(self.importer().login_hooks().into_iter().filter(|name| name != source.as_str()));
         let source_columns = state.source_columns(&source).map(|row| row.columns.clone()).unwrap_or_default();
         let owns_users = state.owns_users(&source);
+        let mapping = state.source_mapping(&source).map(|mapping| v1::SourceMapping {
+            fields: mapping.fields.iter().cloned().collect(),
+            directories: mapping.directories.iter().cloned().collect(),
+            is_retired: mapping.is_retired,
+        });
+        let waiting_directory = self.importer().waiting_directory(&state, &source).unwrap_or_default().to_owned();
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
         let log_index = state.applied_index();
@@ -62,6 +66,9 @@ impl Imports for GrpcAdapter {
                 login_hooks,
                 source_columns,
                 owns_users,
+                mapping,
+                waiting_directory,
+                has_field_writers: state.has_field_writers(),
                 // The command line of 0.5.0 leaves out each part of an import that is not confirmed here.
                 takes_records: true,
                 merges: true,
@@ -90,6 +97,9 @@ impl Imports for GrpcAdapter {
         if request.get_ref().owns_users {
             Arc::make_mut(&mut state).assume_owning(&source, WallTime(wall_ms()));
         }
+        if let Some(mapping) = &request.get_ref().mapping {
+            Arc::make_mut(&mut state).assume_mapping(&source, &mapped_fields(mapping)?, WallTime(wall_ms()));
+        }
 
         if request.get_ref().records {
             return Ok(answer(state.applied_index(), page_of_records(&state, &source, &request.get_ref().page_token)?));
@@ -100,7 +110,8 @@ impl Imports for GrpcAdapter {
         let imported = users_of(&state, &source, &page);
         if request.get_ref().edits {
             let looked_up = ownership::looked_up(&state, &source).take(if after.is_none() { PAGE } else { 0 });
-            let edits = imported.chain(looked_up).filter_map(|user| ownership::edits_of(&state, user, None)).collect();
+            let edits =
+                imported.chain(looked_up).filter_map(|user| ownership::edits_of(&state, &source, user, None)).collect();
             let page = v1::ListImportedResponse { edits, next_page_token, ..Default::default() };
             return Ok(answer(state.applied_index(), page));
         }
@@ -109,34 +120,17 @@ impl Imports for GrpcAdapter {
             user.revision <= request.get_ref().added_by_index && state.origin(&user.username).is_none()
         };
         let added = state.awaiting_import(&source).filter(is_due).take(if after.is_none() { PAGE } else { 0 });
-        let users = imported.chain(added).filter(|user| state.is_open_for_import(user)).map(|user| {
-            v1::list_imported_response::Imported {
-                username: user.username.to_string(),
-                revision: user.revision,
-                edited_by_hand: state.origin(&user.username).is_some_and(|origin| origin.revision != user.revision),
-            }
+        let with_closed = request.get_ref().with_closed;
+        let is_listed =
+            |user: &&Arc<User>| state.is_open_for_import(user) || (with_closed && !state.marks(user).is_gone);
+        let users = imported.chain(added).filter(is_listed).map(|user| v1::list_imported_response::Imported {
+            username: user.username.to_string(),
+            revision: user.revision,
+            edited_by_hand: !state.held_fields(&source, user).is_empty(),
+            is_closed: !state.is_open_for_import(user),
         });
         let page = v1::ListImportedResponse { users: users.collect(), next_page_token, ..Default::default() };
         Ok(answer(state.applied_index(), page))
-    }
-
-    async fn hand_over_groups(
-        &self,
-        request: Request<v1::HandOverGroupsRequest>,
-    ) -> Result<Response<v1::HandOverGroupsResponse>, Status> {
-        let caller = caller(&request)?;
-        let state = self.importer().import_state(&caller)?;
-        let request = request.into_inner();
-        let source = source(&request.source)?;
-
-        let after = page_after(LIST, &request.page_token, name::username)?;
-        let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(HANDOVER_PAGE).map(AsRef::as_ref).collect();
-        let next_page_token =
-            page.get(HANDOVER_PAGE - 1).map(|last| page_token(LIST, &last.username)).unwrap_or_default();
-
-        let users = users_of(&state, &source, &page).map(AsRef::as_ref).collect();
-        let memberships = self.importer().hand_over_groups(&caller, &state, &source, users, request.apply).await?;
-        Ok(answer(self.service.applied_index(), v1::HandOverGroupsResponse { memberships, next_page_token }))
     }
 
     async fn find_folders(
@@ -204,6 +198,13 @@ impl Imports for GrpcAdapter {
             }
             Step::NoteColumns => {
                 let steps = vec![RunStep::NoteColumns(request.source_columns)];
+                self.importer().advance_run(&caller, &source, request.run, steps).await?
+            }
+            Step::NoteMapping => {
+                let mapping = request.mapping.unwrap_or_default();
+                let fields = mapped_fields(&mapping)?;
+                let directories = bounded("directories", mapping.directories)?.into_iter().collect();
+                let steps = vec![RunStep::NoteMapping { fields, directories }];
                 self.importer().advance_run(&caller, &source, request.run, steps).await?
             }
             _ => self.importer().advance_run(&caller, &source, request.run, steps).await?,

@@ -249,6 +249,7 @@ impl GrpcAdapter {
             inherited: inherited.collect(),
             lockout: user.lockout().unwrap_or_default().to_owned(),
             owner: state.owner_of(user).map(ToString::to_string).unwrap_or_default(),
+            held_fields: self.service.held_fields(state, user).fields.into_iter().map(String::from).collect(),
             disabled_by: state.disabled_by(user),
             ..with(user.spec())
         }

@@ -88,37 +88,3 @@ pub(super) async fn link(
         "User linked",
     ))
 }
-
-#[derive(Deserialize, JsonSchema)]
-pub(super) struct LeftoversQuery {
-    directory: String,
-    /// The `next_after` of the previous page.
-    #[serde(default)]
-    after: String,
-}
-
-pub(super) async fn leftovers(
-    State(service): State<Arc<Service>>,
-    Extension(caller): Extension<Caller>,
-    QueryParams(LeftoversQuery { directory, after }): QueryParams<LeftoversQuery>,
-) -> Result<JsonResponse<v1::ListLeftoversResponse>, ErrorResponse> {
-    let page = DirectoryLogins::new(&service).leftovers(&caller, &directory, &after).await?;
-    Ok(JsonResponse::at(service.applied_index(), page))
-}
-
-#[derive(Deserialize, JsonSchema)]
-pub(super) struct SettleQuery {
-    /// Whether the user keeps the groups and keys. Otherwise it loses them, and keeps its home.
-    adopt: bool,
-}
-
-pub(super) async fn settle_leftovers(
-    State(service): State<Arc<Service>>,
-    Extension(caller): Extension<Caller>,
-    id_header: RequestIdHeader,
-    Path(username): Path<String>,
-    QueryParams(SettleQuery { adopt }): QueryParams<SettleQuery>,
-) -> Result<JsonResponse<Message>, ErrorResponse> {
-    let logins = DirectoryLogins::new(&service);
-    Ok(done(&logins.settle_leftovers(&caller, id_header.request_id, &username, adopt).await?, "Leftovers settled"))
-}

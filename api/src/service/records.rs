@@ -10,6 +10,7 @@ pub(crate) mod foreign_homes;
 pub mod generic;
 pub(crate) mod group_members;
 pub mod groups;
+pub mod held_fields;
 mod home_folders;
 pub mod input;
 pub(crate) mod login_methods;

@@ -4,8 +4,8 @@ mod answer;
 mod bounds;
 mod checked_only;
 mod credentials;
+mod disputes;
 mod identity;
-mod leftovers;
 mod look_up;
 mod round;
 mod user_json;
@@ -23,7 +23,6 @@ pub use self::round::AnswerOutcome;
 pub(super) use self::user_json::denials_for_limits;
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
-use crate::service::request::request_context;
 use crate::service::{AppliedChange, Caller, Service};
 
 const MAX_EDITED_USERS: usize = 100;
@@ -46,7 +45,7 @@ impl<'a> DirectoryLogins<'a> {
         tokio::task::spawn_blocking(walk).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
     }
 
-    /// Clears the edits that grant. The user's directory can replace the others at the next login.
+    /// Hands a user and its held fields to its directory.
     pub async fn reset_directory_user(
         &self,
         caller: &Caller,
@@ -55,28 +54,24 @@ impl<'a> DirectoryLogins<'a> {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::ResetDirectoryUser)?;
         let username = flotilla_auth::name::username(username)?;
-        let before = self.service.state(false).await?;
+        let state = self.service.state(false).await?;
 
-        // Such a directory would take all of the user's groups and keys for its leftovers, and refuse the user.
-        if let Some(user) = before.user(&username)
-            && self.service.directories_for(Some(user)).iter().any(|directory| !directory.creates_users())
-        {
-            return Err(ApiError::field(
-                "username",
-                "its directory only checks credentials, so it has nothing to reset",
-            ));
-        }
+        let user = state.user(&username).filter(|user| !user.rules.checked_by.is_empty());
+        let directory = user.map(|user| self.service.directories_for(Some(user)).into_iter().next());
+        let fields = match directory {
+            // Apply refuses this.
+            None => None,
+            Some(Some(directory)) if directory.creates_users() => directory.written_fields(),
+            Some(Some(_)) => {
+                let why = "its directory only checks credentials, so it has nothing to reset";
+                return Err(ApiError::field("username", why));
+            }
+            Some(None) => return Err(ApiError::field("username", "this node lacks its directory")),
+        };
 
-        let restricted = before.user(&username).map(|user| before.values_after_reset(user).restricted);
-
-        let changed = self.service.change(caller, id, Command::Directory(DirectoryCommand::Reset(username))).await?;
-        if let Some(fields) = restricted.filter(|fields| !fields.is_empty()) {
-            let fields = fields.join(", ");
-            request_context::warn(format!(
-                "{fields}: edits that restrict stay, unless the directory sets these fields"
-            ));
-        }
-        Ok(changed)
+        let fields = fields.map(|fields| fields.iter().map(ToString::to_string).collect());
+        let command = state.directory_command(DirectoryCommand::Release { username, fields });
+        self.service.change(caller, id, Command::Directory(command)).await
     }
 
     /// Returns the column of each field, if an import has the directory's name.
@@ -93,9 +88,9 @@ fn list(state: &State, configured: &[MonitoredDirectory], caller: &Caller) -> Ve
         let name = &user.rules.checked_by;
         let absent = || v1::Directory { name: name.clone(), state: "missing".into(), ..Default::default() };
         match configured.iter().position(|one| one.directory.checks(user)) {
-            Some(at) => count(&mut rows[at], state, user),
+            Some(at) => count(&mut rows[at], state, user, configured[at].directory.written_fields()),
             None if name.is_empty() => {}
-            None => count(missing.entry(name).or_insert_with(absent), state, user),
+            None => count(missing.entry(name).or_insert_with(absent), state, user, Some(&[])),
         }
     }
     rows.into_iter().chain(missing.into_values()).collect()
@@ -116,10 +111,10 @@ fn describe(monitored: &MonitoredDirectory, caller: &Caller) -> v1::Directory {
     }
 }
 
-fn count(row: &mut v1::Directory, state: &State, user: &User) {
+fn count(row: &mut v1::Directory, state: &State, user: &User, written: Option<&[&str]>) {
     row.users += 1;
-    if row.edited_users.len() < MAX_EDITED_USERS && !user.rules.checked_by.is_empty() {
-        let fields: Vec<_> = state.edited_fields(user).into_iter().map(String::from).collect();
+    if row.edited_users.len() < MAX_EDITED_USERS && state.directory_writes(user) {
+        let fields: Vec<_> = state.held_from_directory(user, written).into_iter().map(String::from).collect();
         if !fields.is_empty() {
             row.edited_users.push(v1::EditedUser { username: user.username.to_string(), fields });
         }

@@ -3,7 +3,6 @@
 
 mod fields;
 mod folders;
-mod handover;
 pub(crate) mod input;
 pub(crate) mod listing;
 mod logins;
@@ -25,7 +24,7 @@ use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
 pub use self::fields::check_fields;
-use self::plan::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
+use self::plan::{Verdict, another_user_conflict, verdict};
 pub use self::revocations::ANY_DIRECTORY;
 pub(crate) use self::run::{StepsOutcome, stale};
 use crate::access::Verb;
@@ -63,17 +62,26 @@ impl<'a> Importer<'a> {
 
     /// Validates an imported user by the same rules as a user created through the API. The password must already be a
     /// hash, because hashing a whole import would occupy the node for minutes.
+    ///
+    /// The result lacks the secrets that the stored user has already, unless the row `renews` that user.
     pub(crate) async fn imported_user(
         &self,
         json: &str,
+        renews: bool,
         mark: impl FnOnce(&str) -> Option<PasswordDigest>,
     ) -> Result<(ImportedUser, UserSecrets), ApiError> {
         let mut json = self.unsealed_row(json)?;
         let totp = json.pointer_mut(secrets::TOTP).map(serde_json::Value::take).unwrap_or_default();
         let (username, input) = user_of_json(&json.to_string())?;
         let made = self.service.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
-        let (mut spec, secrets) =
-            (made.record, UserSecrets { filesystem: made.sealed, totp: self.imported_totp(&username, &totp)? });
+        let mut spec = made.record;
+
+        let mut filesystem = made.sealed;
+        if renews && filesystem.is_none() && spec.home.is_on_own_store() {
+            filesystem = self.service.local_state().filesystem(&username).map(|secret| secret.sealed.clone());
+        }
+
+        let secrets = UserSecrets { filesystem, totp: self.imported_totp(&username, &totp, renews)? };
         let password = if self.drop_unused_password(&mut spec) { None } else { mark(username.as_str()) };
         Ok((ImportedUser { password, username, spec }, secrets))
     }

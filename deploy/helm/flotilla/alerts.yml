@@ -244,8 +244,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Imports have suspended {{ $value }} users"
-          description: A revocation cannot be applied, so they cannot log in. The console and the plan name them and say why.
+          summary: "Imports or directories have suspended {{ $value }} users"
+          description: A held field has changed at its source, or a revocation cannot be applied. They cannot log in. The console names them and says why.
       - alert: FlotillaImportFailing
         expr: max by (job) (flotilla_imports_failing{job="flotilla"}) > 0
         for: 5m

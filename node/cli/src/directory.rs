@@ -1,7 +1,5 @@
 //! The `flotilla directory` commands.
 
-mod leftovers;
-
 use clap::Subcommand;
 use flotilla_proto::admin::v1;
 use serde_json::{Map, Value, json};
@@ -12,15 +10,10 @@ use super::output::{Data, Format, Output};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum DirectoryCommand {
-    /// Lists the directories as the answering node finds them, and the users whom admins have edited.
+    /// Lists the directories as the answering node finds them, and the users with held fields.
     List,
-    /// Clears the edits that grant, and lets the user's directory replace the others that it sets.
+    /// Hands a user to its directory. Its held fields get the directory's values, and its suspension ends.
     Reset { username: String },
-    /// Lists the users who have groups or keys from a directory. With credentials_only, it refuses them.
-    #[command(
-        after_help = "Examples:\n  flotilla directory leftovers corp\n  flotilla directory leftovers corp --adopt smith"
-    )]
-    Leftovers(leftovers::LeftoversArgs),
     /// Shows what the directories say about a name, and the user that a login would store. It changes nothing.
     #[command(after_help = "Example:\n  flotilla directory check smith")]
     Check {
@@ -53,7 +46,6 @@ pub(super) async fn run(client: &Client, command: DirectoryCommand) -> Result<Ou
             let request = v1::ResetDirectoryUserRequest { username, request_id: client.request_id.clone() };
             Ok(Output::changed(&done, client.changed(client.directories().reset_directory_user(request).await)?.result))
         }
-        DirectoryCommand::Leftovers(args) => leftovers::run(client, args).await,
         DirectoryCommand::Check { name } => {
             let request = v1::CheckDirectoriesRequest { username: name.clone() };
             let findings = client.directories().check_directories(request).await?.into_inner().findings;

@@ -6,6 +6,7 @@ mod directory;
 mod directory_notes;
 mod doubts;
 mod follow;
+mod held;
 mod link;
 mod lookup;
 mod missing;
@@ -22,6 +23,7 @@ mod suspensions;
 mod undo;
 mod unfollow;
 mod verdicts;
+mod written_fields;
 
 use std::path::{Path, PathBuf};
 
@@ -99,8 +101,10 @@ pub enum ImportCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Retires a source whose import was stopped on purpose. Its users stay, and admins can edit them.
+    /// Retires a source whose import was stopped on purpose. Its users stay, for the admins or their directory.
     Unfollow(unfollow::UnfollowArgs),
+    /// Lists the held fields of imported records and of directories' users. It also works on a cluster of 0.5.0.
+    Held,
     /// Lists the sources and the state of their last runs.
     List,
 }
@@ -124,6 +128,7 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
         ImportCommand::Unfollow(args) => {
             return unfollow::run(&mut RetryingClient::connect(globals).await?, args).await;
         }
+        ImportCommand::Held => return held::list(globals).await,
         ImportCommand::List => return Ok(report::sources(&RetryingClient::connect(globals).await?.sources().await?)),
         ImportCommand::Sql(sql) => return from_sql(sql, globals).await,
         ImportCommand::Csv(from) => (from, Format::Csv),

@@ -98,7 +98,7 @@ pub enum UserCommand {
         #[arg(long)]
         expected_revision: Option<u64>,
     },
-    /// Takes a user from the import that owns it, so that admins can edit it. Its row then revokes nothing.
+    /// Takes a user from its import or its directory, which then revokes nothing. Its held fields stay.
     TakeOver { username: String },
     /// Deletes a user and ends their sessions. Their files stay.
     Remove {

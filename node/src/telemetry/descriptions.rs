@@ -112,7 +112,7 @@ pub const DESCRIPTIONS: &[(&str, &str)] = &[
         "flotilla_automation_deadlines_missed",
         "Users whose last deadline has passed without a proven arrival, summed over the automations.",
     ),
-    ("flotilla_import_suspended_users", "Users whom an import has suspended."),
+    ("flotilla_import_suspended_users", "Users whom an import or a directory has suspended."),
     ("flotilla_imports_stopped", "Followed sources whose next import is overdue."),
     ("flotilla_imports_failing", "Sources of imports whose last import has failed."),
     ("flotilla_history_failing", "1: this node cannot write its archive."),

@@ -1882,7 +1882,7 @@ pub struct User {
     /// What the user must first do in the portal, in words. See Credentials.SetUserSetup.
     #[prost(string, tag = "48")]
     pub pending_setup: ::prost::alloc::string::String,
-    /// The source of the import that alone may change the user.
+    /// The source of the import that alone may change the fields that it maps.
     #[prost(string, tag = "49")]
     pub owner: ::prost::alloc::string::String,
     /// Each party that keeps the user disabled, in words.
@@ -1891,6 +1891,9 @@ pub struct User {
     /// The name by which a person signs on as the user. See Credentials.SetBinding.
     #[prost(string, tag = "51")]
     pub sign_on: ::prost::alloc::string::String,
+    /// The fields that keep an edit, although an import or a directory writes them.
+    #[prost(string, repeated, tag = "52")]
+    pub held_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A value in force that comes from a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8335,56 +8338,6 @@ pub struct LinkDirectoryUserResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListLeftoversRequest {
-    #[prost(string, tag = "1")]
-    pub directory: ::prost::alloc::string::String,
-    /// The next_after of the previous response. Empty for the first page.
-    #[prost(string, tag = "2")]
-    pub after: ::prost::alloc::string::String,
-}
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[schemars(rename = "ListLeftoversResponse")]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListLeftoversResponse {
-    /// May be empty although pages follow.
-    #[prost(message, repeated, tag = "1")]
-    pub users: ::prost::alloc::vec::Vec<Leftovers>,
-    /// Empty on the last page.
-    #[prost(string, tag = "2")]
-    pub next_after: ::prost::alloc::string::String,
-}
-/// What a user has from its directory.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[schemars(rename = "Leftovers")]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Leftovers {
-    #[prost(string, tag = "1")]
-    pub username: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "2")]
-    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The fingerprints of the keys.
-    #[prost(string, repeated, tag = "3")]
-    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The fields in force that the groups restrict.
-    #[prost(string, repeated, tag = "4")]
-    pub restricted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SettleLeftoversRequest {
-    #[prost(string, tag = "1")]
-    pub username: ::prost::alloc::string::String,
-    /// Whether the user keeps them. Otherwise it loses them, and keeps its home.
-    #[prost(bool, tag = "2")]
-    pub adopt: bool,
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SettleLeftoversResponse {
-    #[prost(message, optional, tag = "1")]
-    pub result: ::core::option::Option<ChangeResult>,
-}
 /// Generated client implementations.
 pub mod directories_client {
     #![allow(
@@ -8504,7 +8457,7 @@ pub mod directories_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Clears the edits that grant, and lets the user's directory replace the others that it sets. Permission edit_users.
+        /// Hands a user and its held fields to its directory. Permission edit_users.
         pub async fn reset_directory_user(
             &mut self,
             request: impl tonic::IntoRequest<super::ResetDirectoryUserRequest>,
@@ -8588,61 +8541,6 @@ pub mod directories_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the users who have groups or keys from a directory. With credentials_only, it refuses them. Permission
-        /// view_users.
-        pub async fn list_leftovers(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListLeftoversRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListLeftoversResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/flotilla.admin.v1.Directories/ListLeftovers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("flotilla.admin.v1.Directories", "ListLeftovers"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Makes those groups and keys of a user an admin's, or removes them. Permission edit_users.
-        pub async fn settle_leftovers(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SettleLeftoversRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SettleLeftoversResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/flotilla.admin.v1.Directories/SettleLeftovers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("flotilla.admin.v1.Directories", "SettleLeftovers"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
     }
 }
 /// Generated server implementations.
@@ -8667,7 +8565,7 @@ pub mod directories_server {
             tonic::Response<super::ListDirectoriesResponse>,
             tonic::Status,
         >;
-        /// Clears the edits that grant, and lets the user's directory replace the others that it sets. Permission edit_users.
+        /// Hands a user and its held fields to its directory. Permission edit_users.
         async fn reset_directory_user(
             &self,
             request: tonic::Request<super::ResetDirectoryUserRequest>,
@@ -8689,23 +8587,6 @@ pub mod directories_server {
             request: tonic::Request<super::LinkDirectoryUserRequest>,
         ) -> std::result::Result<
             tonic::Response<super::LinkDirectoryUserResponse>,
-            tonic::Status,
-        >;
-        /// Lists the users who have groups or keys from a directory. With credentials_only, it refuses them. Permission
-        /// view_users.
-        async fn list_leftovers(
-            &self,
-            request: tonic::Request<super::ListLeftoversRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListLeftoversResponse>,
-            tonic::Status,
-        >;
-        /// Makes those groups and keys of a user an admin's, or removes them. Permission edit_users.
-        async fn settle_leftovers(
-            &self,
-            request: tonic::Request<super::SettleLeftoversRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SettleLeftoversResponse>,
             tonic::Status,
         >;
     }
@@ -8952,96 +8833,6 @@ pub mod directories_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LinkDirectoryUserSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/flotilla.admin.v1.Directories/ListLeftovers" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListLeftoversSvc<T: Directories>(pub Arc<T>);
-                    impl<
-                        T: Directories,
-                    > tonic::server::UnaryService<super::ListLeftoversRequest>
-                    for ListLeftoversSvc<T> {
-                        type Response = super::ListLeftoversResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListLeftoversRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Directories>::list_leftovers(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListLeftoversSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/flotilla.admin.v1.Directories/SettleLeftovers" => {
-                    #[allow(non_camel_case_types)]
-                    struct SettleLeftoversSvc<T: Directories>(pub Arc<T>);
-                    impl<
-                        T: Directories,
-                    > tonic::server::UnaryService<super::SettleLeftoversRequest>
-                    for SettleLeftoversSvc<T> {
-                        type Response = super::SettleLeftoversResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SettleLeftoversRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Directories>::settle_leftovers(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SettleLeftoversSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11911,7 +11702,7 @@ pub struct ImportSource {
     /// Whether an import has followed the source, and its next round is overdue.
     #[prost(bool, tag = "16")]
     pub has_stopped: bool,
-    /// Whether only this source may change its users.
+    /// Whether only this source may change the fields that it maps.
     #[prost(bool, tag = "17")]
     pub owns_users: bool,
 }
@@ -11987,6 +11778,19 @@ pub struct PlanBase {
     #[prost(bytes = "vec", tag = "4")]
     pub sealed_key: ::prost::alloc::vec::Vec<u8>,
 }
+/// What a source writes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SourceMapping {
+    /// The fields of a user, such as "password" or "allowed_ip".
+    #[prost(string, repeated, tag = "1")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The directories that its rows name in checked_by.
+    #[prost(string, repeated, tag = "2")]
+    pub directories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether `import unfollow` has ended the source. Only PreparePlan fills it.
+    #[prost(bool, tag = "3")]
+    pub is_retired: bool,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PreparePlanRequest {
     #[prost(string, tag = "1")]
@@ -12005,13 +11809,13 @@ pub struct PreparePlanResponse {
     /// The log index of the state that was read.
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
-    /// Always true: the cluster merges rows into edited users, and takes the revocations of rows that it cannot import.
+    /// Always true: the cluster writes rows to edited users, and takes the revocations of rows that it cannot import.
     #[prost(bool, tag = "5")]
     pub merges: bool,
     /// The node's directories that are SFTPGo's login hooks, except one with the source's name.
     #[prost(string, repeated, tag = "6")]
     pub login_hooks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Always true: the cluster merges edited groups, takes rights away by refused rows and records, and suspends users.
+    /// Always true: the cluster changes edited groups, takes rights away by refused rows and records, and suspends users.
     #[prost(bool, tag = "9")]
     pub revokes_rights: bool,
     /// The columns that the source's last round has read, by field.
@@ -12026,12 +11830,21 @@ pub struct PreparePlanResponse {
     /// Always true: the cluster keeps a directory from creating users whose rows wait.
     #[prost(bool, tag = "12")]
     pub holds_directories: bool,
-    /// Always true: a source can own its users, and hand over their groups.
+    /// Always true: a source can own its users.
     #[prost(bool, tag = "13")]
     pub allows_owners: bool,
     /// Whether this source owns its users.
     #[prost(bool, tag = "14")]
     pub owns_users: bool,
+    /// Whether the cluster records mappings and vanished rows. It does once all nodes are upgraded.
+    #[prost(bool, tag = "15")]
+    pub has_field_writers: bool,
+    /// Absent if none is recorded. The source then writes all fields.
+    #[prost(message, optional, tag = "16")]
+    pub mapping: ::core::option::Option<SourceMapping>,
+    /// A directory that would create users for rows that have none, if the source were retired. It may be empty.
+    #[prost(string, tag = "17")]
+    pub waiting_directory: ::prost::alloc::string::String,
 }
 /// A role, folder, group or address list entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12051,7 +11864,7 @@ pub struct ImportRecord {
     /// The revision from the record's verdict.
     #[prost(uint64, tag = "5")]
     pub revision: u64,
-    /// Merges the record into an edited group. A run takes this from the record's verdict.
+    /// Leaves the held fields of an edited record. A run takes this from the record's verdict.
     #[prost(bool, tag = "6")]
     pub merges: bool,
     /// The name of a folder or a group that cannot be imported. Only its revocations count, and `json` may be empty.
@@ -12074,7 +11887,7 @@ pub struct JudgeRowsRequest {
     /// At most 1000. They are judged in order, and the rows are judged as if these records were stored.
     #[prost(message, repeated, tag = "3")]
     pub records: ::prost::alloc::vec::Vec<ImportRecord>,
-    /// Merges rows into edited users. Without it such a row is a conflict.
+    /// Always true. Without it, a node of 0.5.0 takes the row of an edited user for a conflict.
     #[prost(bool, tag = "4")]
     pub merges: bool,
     /// At most 1000.
@@ -12092,6 +11905,12 @@ pub struct JudgeRowsRequest {
     pub owns_users: bool,
     #[prost(enumeration = "judge_rows_request::Logins", tag = "9")]
     pub tried_logins: i32,
+    /// Judges the rows as if the source had these fields already.
+    #[prost(message, optional, tag = "10")]
+    pub mapping: ::core::option::Option<SourceMapping>,
+    /// Whether the plan changes more groups than `records` has.
+    #[prost(bool, tag = "11")]
+    pub has_unseen_groups: bool,
 }
 /// Nested message and enum types in `JudgeRowsRequest`.
 pub mod judge_rows_request {
@@ -12109,6 +11928,9 @@ pub mod judge_rows_request {
         /// When the source has created the row, in milliseconds since 1970-01-01 UTC. 0 means that it does not say.
         #[prost(uint64, tag = "4")]
         pub created_at: u64,
+        /// Says that the row is the stored user's, although the user's row had vanished.
+        #[prost(bool, tag = "5")]
+        pub is_same_user: bool,
     }
     /// What a row that cannot be imported says about its user's credentials.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12212,8 +12034,14 @@ pub struct RevocationCheck {
     /// Whether the refused row has another created_at than the user.
     #[prost(bool, tag = "6")]
     pub is_another_user: bool,
+    /// Whether a held field is the cause, so that an admin must choose.
+    #[prost(bool, tag = "7")]
+    pub is_dispute: bool,
+    /// Whether the suspension can end once the run has changed the user.
+    #[prost(bool, tag = "8")]
+    pub is_pause: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RowVerdict {
     #[prost(enumeration = "row_verdict::Kind", tag = "1")]
     pub kind: i32,
@@ -12232,10 +12060,10 @@ pub struct RowVerdict {
     /// The JSON to plan with, if it is not the row's own. Only nodes can unseal its stores and one-time codes.
     #[prost(string, tag = "7")]
     pub sealed_json: ::prost::alloc::string::String,
-    /// The stored password hash of a user that the source's directory has added.
+    /// The stored password hash, if it may fit the row's password.
     #[prost(string, tag = "8")]
     pub adopted_hash: ::prost::alloc::string::String,
-    /// Whether the change keeps the fields that admins have edited.
+    /// Whether the change leaves the held fields.
     #[prost(bool, tag = "9")]
     pub merges: bool,
     /// For the change of a refused group: the rights that remain at the source. Only nodes read it.
@@ -12250,15 +12078,18 @@ pub struct RowVerdict {
     /// Whether the cluster has yet to record the row's created_at.
     #[prost(bool, tag = "13")]
     pub has_new_created_at: bool,
-    /// Whether the row takes over a user that its directory has created.
-    #[prost(bool, tag = "14")]
-    pub takes_over: bool,
-    /// Those of `fields` in which the row is as it was. They change because of an edit or a directory.
-    #[prost(string, repeated, tag = "15")]
-    pub fields_of_others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// With `owns_users`: those of the user's edits that this row drops.
     #[prost(message, optional, tag = "16")]
     pub edits: ::core::option::Option<list_imported_response::Edits>,
+    /// Whether the row is that of a new user, who replaces the stored one and inherits nothing.
+    #[prost(bool, tag = "17")]
+    pub renews: bool,
+    /// For a record: whether the source has changed a held field. The record's users are then suspended.
+    #[prost(bool, tag = "18")]
+    pub is_disputed: bool,
+    /// For a change: the values before and after it.
+    #[prost(message, repeated, tag = "19")]
+    pub changes: ::prost::alloc::vec::Vec<ValueChange>,
 }
 /// Nested message and enum types in `RowVerdict`.
 pub mod row_verdict {
@@ -12341,12 +12172,12 @@ pub struct JudgeRowsResponse {
     /// The number of logins that were to be tried, but whose server is down or slow.
     #[prost(uint64, tag = "8")]
     pub untried_logins: u64,
-    /// The users of `rows` who have the home of a directory's group in place of their own.
-    #[prost(string, repeated, tag = "9")]
-    pub moved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The groups that both `rows` and their LDAP servers give. Those servers cannot remove them.
-    #[prost(string, repeated, tag = "10")]
-    pub shared_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The directories that `rows` name.
+    #[prost(string, repeated, tag = "11")]
+    pub directories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those of them that write groups or other values to their own users.
+    #[prost(string, repeated, tag = "12")]
+    pub writing_directories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListImportedRequest {
@@ -12360,12 +12191,18 @@ pub struct ListImportedRequest {
     /// Lists the source's roles, folders, groups and address list entries instead of its users.
     #[prost(bool, tag = "4")]
     pub records: bool,
-    /// Lists the edits of the source's users instead, also of the disabled ones.
+    /// Lists the held fields of the source's users instead, also of the disabled ones.
     #[prost(bool, tag = "5")]
     pub edits: bool,
     /// Lists the users as if the source owned them already.
     #[prost(bool, tag = "6")]
     pub owns_users: bool,
+    /// Lists the edits as if the source had these fields already.
+    #[prost(message, optional, tag = "7")]
+    pub mapping: ::core::option::Option<SourceMapping>,
+    /// Also lists the users that the source has disabled, unless their rows are known to have vanished.
+    #[prost(bool, tag = "8")]
+    pub with_closed: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListImportedResponse {
@@ -12389,6 +12226,9 @@ pub mod list_imported_response {
         pub revision: u64,
         #[prost(bool, tag = "3")]
         pub edited_by_hand: bool,
+        /// Whether the source has disabled the user.
+        #[prost(bool, tag = "4")]
+        pub is_closed: bool,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Record {
@@ -12404,6 +12244,8 @@ pub mod list_imported_response {
         /// Whether it is an entry of the safe list.
         #[prost(bool, tag = "5")]
         pub is_safe: bool,
+        #[prost(string, repeated, tag = "6")]
+        pub held_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     }
     /// What a user loses if its source becomes its owner.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12418,39 +12260,6 @@ pub mod list_imported_response {
         /// Present if the password may have been changed here: the stored hash, which is empty if there is none.
         #[prost(string, optional, tag = "4")]
         pub password_hash: ::core::option::Option<::prost::alloc::string::String>,
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HandOverGroupsRequest {
-    #[prost(string, tag = "1")]
-    pub source: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub page_token: ::prost::alloc::string::String,
-    /// Hands over the groups of this page. Without it, nothing changes.
-    #[prost(bool, tag = "3")]
-    pub apply: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HandOverGroupsResponse {
-    /// May be empty although pages follow.
-    #[prost(message, repeated, tag = "1")]
-    pub memberships: ::prost::alloc::vec::Vec<hand_over_groups_response::Membership>,
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-}
-/// Nested message and enum types in `HandOverGroupsResponse`.
-pub mod hand_over_groups_response {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-    pub struct Membership {
-        #[prost(string, tag = "1")]
-        pub username: ::prost::alloc::string::String,
-        #[prost(string, tag = "2")]
-        pub group: ::prost::alloc::string::String,
-        #[prost(string, tag = "3")]
-        pub directory: ::prost::alloc::string::String,
-        /// Empty if the group is handed over. Otherwise it stays, and these fields are the reason.
-        #[prost(string, repeated, tag = "4")]
-        pub kept_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12514,6 +12323,12 @@ pub struct PlannedRow {
     /// For STEP_NOTE_ROWS: as sent to JudgeRows.
     #[prost(uint64, tag = "8")]
     pub created_at: u64,
+    /// As in the row's verdict.
+    #[prost(bool, tag = "9")]
+    pub renews: bool,
+    /// For a user who is disabled: whether its row has vanished.
+    #[prost(bool, tag = "10")]
+    pub is_gone: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AdvanceRunRequest {
@@ -12553,6 +12368,9 @@ pub struct AdvanceRunRequest {
     /// For STEP_OWN_USERS: the log index from PreparePlan.
     #[prost(uint64, tag = "12")]
     pub planned_at: u64,
+    /// For STEP_NOTE_MAPPING.
+    #[prost(message, optional, tag = "13")]
+    pub mapping: ::core::option::Option<SourceMapping>,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -12576,7 +12394,7 @@ pub mod advance_run_request {
         Check = 2,
         /// Makes all staged users visible atomically.
         Show = 3,
-        /// Changes the rows' users.
+        /// Changes the rows' users. With has_field_writers, the rows that only disable may precede STEP_RECORDS.
         Change = 4,
         Finish = 5,
         /// Undoes part of the run. Repeat it until the phase is PHASE_UNDONE.
@@ -12607,6 +12425,10 @@ pub mod advance_run_request {
         OwnUsers = 18,
         /// Lets admins edit the source's users again. It belongs to no run.
         ReleaseUsers = 19,
+        /// Like STEP_NOTE_ROWS, for `mapping`. It precedes all other steps of a run.
+        NoteMapping = 20,
+        /// Hands the source's users to their directories. It belongs to no run.
+        Retire = 21,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -12635,6 +12457,8 @@ pub mod advance_run_request {
                 Self::NoteDeletedRows => "STEP_NOTE_DELETED_ROWS",
                 Self::OwnUsers => "STEP_OWN_USERS",
                 Self::ReleaseUsers => "STEP_RELEASE_USERS",
+                Self::NoteMapping => "STEP_NOTE_MAPPING",
+                Self::Retire => "STEP_RETIRE",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -12660,6 +12484,8 @@ pub mod advance_run_request {
                 "STEP_NOTE_DELETED_ROWS" => Some(Self::NoteDeletedRows),
                 "STEP_OWN_USERS" => Some(Self::OwnUsers),
                 "STEP_RELEASE_USERS" => Some(Self::ReleaseUsers),
+                "STEP_NOTE_MAPPING" => Some(Self::NoteMapping),
+                "STEP_RETIRE" => Some(Self::Retire),
                 _ => None,
             }
         }
@@ -12849,7 +12675,7 @@ pub mod imports_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "JudgeRows"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the users of a source that neither it nor an admin without a role has disabled.
+        /// Lists the users of a source that it has not disabled.
         pub async fn list_imported(
             &mut self,
             request: impl tonic::IntoRequest<super::ListImportedRequest>,
@@ -12942,31 +12768,6 @@ pub mod imports_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "AdvanceRun"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the imported groups that the users' LDAP servers map too, and lets those servers decide about them.
-        pub async fn hand_over_groups(
-            &mut self,
-            request: impl tonic::IntoRequest<super::HandOverGroupsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::HandOverGroupsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/flotilla.admin.v1.Imports/HandOverGroups",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("flotilla.admin.v1.Imports", "HandOverGroups"));
-            self.inner.unary(req, path, codec).await
-        }
     }
 }
 /// Generated server implementations.
@@ -13006,7 +12807,7 @@ pub mod imports_server {
             tonic::Response<super::JudgeRowsResponse>,
             tonic::Status,
         >;
-        /// Lists the users of a source that neither it nor an admin without a role has disabled.
+        /// Lists the users of a source that it has not disabled.
         async fn list_imported(
             &self,
             request: tonic::Request<super::ListImportedRequest>,
@@ -13031,14 +12832,6 @@ pub mod imports_server {
             &self,
             request: tonic::Request<super::AdvanceRunRequest>,
         ) -> std::result::Result<tonic::Response<super::RunResponse>, tonic::Status>;
-        /// Lists the imported groups that the users' LDAP servers map too, and lets those servers decide about them.
-        async fn hand_over_groups(
-            &self,
-            request: tonic::Request<super::HandOverGroupsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::HandOverGroupsResponse>,
-            tonic::Status,
-        >;
     }
     /// All calls require the permission "\*". They are idempotent, so none has a request id.
     #[derive(Debug)]
@@ -13413,51 +13206,6 @@ pub mod imports_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AdvanceRunSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/flotilla.admin.v1.Imports/HandOverGroups" => {
-                    #[allow(non_camel_case_types)]
-                    struct HandOverGroupsSvc<T: Imports>(pub Arc<T>);
-                    impl<
-                        T: Imports,
-                    > tonic::server::UnaryService<super::HandOverGroupsRequest>
-                    for HandOverGroupsSvc<T> {
-                        type Response = super::HandOverGroupsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::HandOverGroupsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Imports>::hand_over_groups(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = HandOverGroupsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -11,7 +11,7 @@ const PACKAGE: &str = "flotilla.admin.v1";
 /// The messages that are also answers of REST and of the command line. A name after a colon is that of the schema.
 const ANSWERS: &str = "Action Authority Automation AutomationOutcome AutomationStatus AutomationTrial ExpectedFile \
     AutomationFile AutomationRun Binding \
-    ClusterActivity DirectoryFinding Leftovers ListLeftoversResponse ExpiredFile GetRetentionRunResponse:RetentionRun \
+    ClusterActivity DirectoryFinding ExpiredFile GetRetentionRunResponse:RetentionRun \
     HeldAddress HostKey Link ListHeldAddressesResponse:HeldAddresses ListRefusedLoginsResponse:RefusedLogins Move \
     NodeActivity NodeCertificate NodeReport NodeStorage PreviewRetentionRunResponse:RetentionPreview Quota \
     RefusedLogin SshClient SshHandshake Token:NamedToken TrafficPoint UpdatePreview Upload ValueChange";

@@ -9,6 +9,7 @@ mod admit_node;
 mod adopt_storage;
 mod automations;
 mod bans;
+mod before_level_17;
 mod bounds;
 mod change_of_role;
 mod change_user;
@@ -64,8 +65,8 @@ mod validate;
 
 pub(crate) use account::MAX_ENDED;
 pub(crate) use admit_node::MAX_NODES;
-pub use directory::{Leftovers, ResetValues};
-pub use import::{Difference, DroppedEdits, Handover, MergePreview, PlannedRound, Unapplied};
+pub use directory::{FollowedAnswer, Leftovers};
+pub use import::{Difference, DroppedEdits, PlannedRound, RowChange, RowOutcome, Unapplied};
 pub(crate) use once::{MAX_ANSWERED, NUMBER_WINDOW};
 pub(crate) use reseal_secrets::MAX_RESEALED as MAX_SECRETS;
 use scope::Scope;
@@ -173,7 +174,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::Portal(command) => portal::apply(scope, command),
         Command::SignOn(command) => sign_on::apply(scope, command),
         Command::TakeOverUser(username) => import::take_over(scope, username),
-        Command::SettleLeftovers(command) => directory::settle_leftovers(scope, command),
+        Command::SettleLeftovers(command) => before_level_17::settle_leftovers(scope, command),
         Command::UpdateMembers(group) => update_members::apply(scope, group),
     }
 }

@@ -133,3 +133,5 @@ pub const ENDS_API_KEYS: u32 = 17;
 pub const SPENT_JOIN_TOKENS: u32 = 17;
 /// A tenant cannot add a user to a group just because the group has no settings yet.
 pub const CLOSED_EMPTY_GROUPS: u32 = 17;
+/// A source writes only the fields that it maps, an edit of such a field holds it, and nothing is merged.
+pub const FIELD_WRITERS: u32 = 17;

@@ -44,7 +44,7 @@ pub mod state;
 mod table;
 
 pub use apply::{
-    Difference, DroppedEdits, Handover, Leftovers, MergePreview, Overlap, PlannedRound, ResetValues, Unapplied,
+    Difference, DroppedEdits, FollowedAnswer, Leftovers, Overlap, PlannedRound, RowChange, RowOutcome, Unapplied,
 };
 pub use cidr::{Cidr, InvalidCidr};
 pub use history::EventsError;

@@ -105,6 +105,10 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::DroppedFiles>(),
     section::<crate::OwningSource>(),
     section::<crate::Binding>(),
+    section::<crate::UserMarks>(),
+    section::<crate::SourceMapping>(),
+    section::<crate::GivenRecord>(),
+    section::<crate::CheckedOnly>(),
 ];
 
 /// An error in reading a snapshot.

@@ -231,6 +231,10 @@ row!(crate::SourceDirectory, 74, source_directories, Name, |row| row.source.clon
 row!(crate::DeletedRows, 77, deleted_rows, Name, |row| row.source.clone());
 row!(crate::OwningSource, 80, owning_sources, Name, |row| row.source.clone());
 row!(crate::Binding, 81, bindings, Username, |row| row.username.clone(), indexed by crate::Binding::index, 2);
+row!(crate::UserMarks, 82, user_marks, Username, |row| row.username.clone());
+row!(crate::SourceMapping, 83, source_mappings, Name, |row| row.source.clone());
+row!(crate::GivenRecord, 84, given_records, crate::RecordKey, |row| row.given.key());
+row!(crate::CheckedOnly, 85, checked_only, Username, |row| row.username.clone());
 row!(crate::ImportedGroup, 57, imported_groups, Name, |row| row.name.clone());
 row!(crate::Suspension, 58, suspensions, Username, |row| row.username.clone());
 row!(crate::FollowedSource, 59, followed_sources, Name, |row| row.source.clone());

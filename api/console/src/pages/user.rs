@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 use flotilla_api::Verb;
 use flotilla_api::clock::wall_ms;
+use flotilla_api::human::settings::label;
+use flotilla_api::service::records::held_fields::HeldFields;
 use flotilla_api::service::records::preview::flaws_of_user;
 use flotilla_api::service::records::user_search::UserState;
 use flotilla_model::{State, Status, User};
@@ -58,11 +60,11 @@ async fn show(cx: Arc<Context>) -> Outcome {
         partner::card(&cx, &state, user),
     );
     let values = InForce::of_user(&cx, &state, user);
-    let heading = heading(&cx, user, UserState::of(&state, user, wall_ms()), state.owner_of(user).is_some());
+    let heading = heading(&cx, &state, user);
     let content = html! {
         (cx.live("heading", heading))
         (cx.live("problem", activity.problem(&cx, &state, user, &last_used)))
-        (cx.live("owner", owner(&state, user)))
+        (cx.live("owner", owner(&cx, &state, stored.as_ref())))
         (cx.live("setup", setup::notice(&state, user)))
         (cx.live("flaws", ui::warnings(&flaws_of_user(&state, user, cx.service.storage_folders()), "")))
         (cx.live("usage", usage.figures(&cx, user)))
@@ -85,7 +87,8 @@ async fn show(cx: Arc<Context>) -> Outcome {
     Ok(Page::new(name, content).into())
 }
 
-fn heading(cx: &Context, user: &User, state: UserState, is_owned: bool) -> Html {
+fn heading(cx: &Context, cluster: &State, user: &User) -> Html {
+    let state = UserState::of(cluster, user, wall_ms());
     let about = Vec::from_iter([user.description.as_str(), &user.email].into_iter().filter(|text| !text.is_empty()));
     html! {
         div.head {
@@ -98,26 +101,42 @@ fn heading(cx: &Context, user: &User, state: UserState, is_owned: bool) -> Html 
                 }
                 @if !about.is_empty() { p.soft { (ui::text(about.join(" · "))) } }
             }
-            div.row { (buttons(cx, user, is_owned)) }
+            div.row { (buttons(cx, cluster, user)) }
         }
         @if let Some(why) = user.lockout() { @if user.is_suspended() { (suspension(why)) } @else { (lockout(why)) } }
     }
 }
 
-/// Says why an owned user has no button to edit it.
-fn owner(state: &State, user: &User) -> Html {
-    let Some(source) = state.owner_of(user) else { return html! {} };
+/// Says which fields an edit here cannot change, or has changed against the user's source.
+fn owner(cx: &Context, state: &State, user: &User) -> Html {
+    if let Some(source) = state.owner_of(user) {
+        let mapped = state.source_mapping(source).map(|mapping| mapping.fields.iter().map(|field| label(field)));
+        let text = html! {
+            b { "The import " (ui::text(source)) " owns this user." }
+            @match mapped {
+                Some(labels) => { " Change these in its source: " (Vec::from_iter(labels).join(", ")) "." }
+                None => " Make changes in its source.",
+            }
+        };
+        return ui::notice(ui::Tone::Soft, text, "");
+    }
 
+    let HeldFields { writer, fields } = cx.service.held_fields(state, user);
+    if fields.is_empty() {
+        return html! {};
+    }
+
+    let labels = Vec::from_iter(fields.into_iter().map(label)).join(", ");
     let text = html! {
-        b { "The import " (ui::text(source)) " owns this user." }
-        " Make changes in its source. Here you can disable the user, end its sessions and reset its one-time codes."
+        b { "Held: " (labels) "." }
+        " These keep the values from an edit. If " (ui::text(writer)) " changes one of them, the user is suspended."
     };
     ui::notice(ui::Tone::Soft, text, "")
 }
 
 fn suspension(why: &str) -> Html {
     let text = html! {
-        b { (ui::text(ui::sentence(why))) } " The user can log in again once an import finds the cause removed."
+        b { (ui::text(ui::sentence(why))) } " The user can log in again once the cause is removed."
     };
     ui::notice(ui::Tone::Bad, text, "")
 }
@@ -130,12 +149,12 @@ fn lockout(why: &str) -> Html {
     ui::notice(ui::Tone::Bad, text, "")
 }
 
-fn buttons(cx: &Context, user: &User, is_owned: bool) -> Html {
+fn buttons(cx: &Context, state: &State, user: &User) -> Html {
     let (name, revision) = (user.username.as_str(), user.revision.to_string());
     let fields = [("name", name), ("revision", &revision)];
     let others = html! {
         @if cx.may(Verb::CreateUser) { a href=(ui::url("/user/new", &[("copy", name)])) { "Duplicate" } }
-        @if cx.may(Verb::ResetPassword) && user.password_hash.is_some() && !is_owned {
+        @if cx.may(Verb::ResetPassword) && user.password_hash.is_some() && !state.owns_field(user, "password") {
             a href=(ui::url("/user/password", &[("name", name)])) { "Reset password" }
         }
         @if cx.may(Verb::UpdateUser) { a href=(ui::url("/user/totp", &[("name", name)])) { "One-time codes" } }
@@ -143,13 +162,13 @@ fn buttons(cx: &Context, user: &User, is_owned: bool) -> Html {
             a href=(ui::url("/user/setup", &[("name", name)])) { "Guided setup" }
         }
         @if user.spec().status == Status::Enabled { (cx.post_button("/user/disable", &fields, "", "Disable…")) }
-        @if !is_owned { (cx.post_button("/user/delete", &fields, "danger", "Delete…")) }
+        @if state.owner_of(user).is_none() { (cx.post_button("/user/delete", &fields, "danger", "Delete…")) }
     };
     html! {
         @if user.spec().status == Status::Disabled { (cx.post_button("/user/enable", &fields, "", "Enable")) }
         a.button href=(ui::url("/user/access", &[("name", name)])) { (Icon::Ask) "Check access" }
         @if !ui::is_blank(&others) { details #more .menu { summary.button { "More" (Icon::Open) } div.card { (others) } } }
-        @if cx.may(Verb::UpdateUser) && !is_owned {
+        @if cx.may(Verb::UpdateUser) {
             a.button.main href=(ui::url("/user/edit", &[("name", name)])) { (Icon::Edit) "Edit" }
         }
     }

@@ -53,13 +53,15 @@ impl OmittedFields {
         UserPatch { status, password_hash: all.password_hash.filter(|_| !self.password), rules, ..all }
     }
 
-    /// Keeps the groups with which the user's directory restricts it. A script may omit the field only because it knows
-    /// of no groups, and the directory would take their loss for an admin's decision.
+    /// Keeps the groups that the user's directory has given. A script may omit the field only because it knows of no
+    /// groups, and their loss would hold the field and lift their restrictions.
     pub(crate) fn fill_groups(&self, state: &State, username: &Username, spec: &mut UserSpec) {
         if self.groups
             && let Some(user) = state.user(username)
         {
-            spec.groups = state.restricting_mapped_groups(user);
+            let given = state.mapped_groups(user).map(|mapped| &mapped.groups[..]).unwrap_or_default();
+            spec.groups.clone_from(&user.groups);
+            spec.groups.retain(|one| given.iter().any(|other| other.group == one.group));
         }
     }
 

@@ -13,7 +13,7 @@ use flotilla_model::command::{
     BanCommand, CreateUser, Delete, DeleteUser, Put, UpdateUser, UserChange, WriteCondition,
 };
 use flotilla_model::{
-    Cidr, Command, CommandId, LogIndex, Name, Referrer, SessionId, State, UserPatch, UserSpec, Username,
+    Cidr, Command, CommandId, GroupSpec, LogIndex, Name, Referrer, SessionId, State, UserPatch, UserSpec, Username,
 };
 use flotilla_proto::admin::v1;
 
@@ -31,6 +31,7 @@ use super::unsupported;
 use super::users::{MAX_PAGE, keep_role};
 use crate::access::{RecordAction, Verb};
 use crate::error::{ApiError, Code};
+use crate::human::settings::Rows;
 use crate::service::request::request_context;
 use crate::service::{Caller, Service};
 
@@ -274,6 +275,7 @@ impl Service {
 
     async fn preview(&self, before: &State, after: State, subject: Subject) -> Result<Preview, ApiError> {
         self.check_direct_uploads(before, &after, &subject)?;
+        self.warn_of_held_fields(before, &after, &subject);
         let mut preview = self.compare(before, after, subject, PREVIEWED_MEMBERS).await?.preview;
         preview.warnings.into_iter().for_each(request_context::warn);
         if preview.members > PREVIEWED_MEMBERS {
@@ -285,6 +287,7 @@ impl Service {
 
     /// Adds the values and the warnings of a real change to the response. The parts of a bulk change have none.
     pub(in crate::service) async fn report(&self, caller: &Caller, before: &State, after: &State, subject: Subject) {
+        self.warn_of_held_fields(before, after, &subject);
         if !caller.in_bulk
             && let Ok(Comparison { preview, own_changes }) =
                 self.compare(before, after.clone(), subject, REPORTED_MEMBERS).await
@@ -292,6 +295,34 @@ impl Service {
             [preview.warnings, preview.old_flaws].concat().into_iter().for_each(request_context::warn);
             request_context::note_changes(own_changes);
         }
+    }
+
+    /// Returns the changed values and the warnings of wider access, for a user in an import's plan.
+    pub(crate) fn planned_user_change(&self, old: &UserSpec, new: &UserSpec) -> (Vec<v1::ValueChange>, Vec<String>) {
+        let rows = |spec: &UserSpec| Rows::of(spec, &self.home_dir(&spec.home)).0;
+
+        let mut changes = compare::user_differences(&rows(old), &rows(new));
+        changes.truncate(compare::MAX_ROWS);
+        (changes, wider::wider(old, new))
+    }
+
+    /// Like [`Self::planned_user_change`], for another record. `planned` has the change, but a group's members lack it.
+    pub(crate) async fn planned_record_change(
+        &self,
+        before: &State,
+        planned: &State,
+        subject: Subject,
+    ) -> (Vec<v1::ValueChange>, Vec<String>) {
+        let mut after = planned.clone();
+        if let Subject::Group(name) = &subject
+            && let Some(row) = planned.record::<GroupSpec>(name)
+        {
+            let put = Put { name: name.clone(), expected: WriteCondition::Present, spec: row.spec.clone() };
+            after = try_on_members(before, put).await.unwrap_or(after);
+        }
+
+        let compared = self.compare(before, after, subject, REPORTED_MEMBERS).await;
+        compared.map(|found| (found.own_changes, found.preview.warnings)).unwrap_or_default()
     }
 
     async fn compare(

@@ -267,7 +267,6 @@ impl Service {
         }
         if before.is_some_and(|before| before.password_hash != after.password_hash) {
             crate::service::activity::links::warn_of_own_access(state, after);
-            warn_of_import(state, after);
             super::bindings::warn_of_binding(state, after);
         }
         match before {
@@ -284,20 +283,8 @@ impl Service {
     pub fn recreating_directory(&self, state: &State, user: &User) -> Option<String> {
         let directory = self.directories_for(Some(user)).into_iter().find(|one| one.creates_users())?;
 
-        // A directory creates no user under the name of its import's removed user (protocol rule 19.11).
-        let source = state.origin(&user.username).and_then(|origin| state.source_directory(&origin.source));
-        source.is_none_or(|source| source.directory != directory.name()).then(|| directory.name().to_owned())
-    }
-}
-
-/// Warns that a round may undo a change of the password. A rehash at the source looks like a new password.
-fn warn_of_import(state: &State, user: &User) {
-    if state.origin(&user.username).is_some_and(|origin| state.merges_import(&origin.source, &user.username)) {
-        request_context::warn(
-            "password: if the user's source is still imported, change it there too, because any new hash there \
-             replaces this password, even one of the old password"
-                .into(),
-        );
+        let creates = state.why_not_created(directory.name(), &user.username).is_none();
+        creates.then(|| directory.name().to_owned())
     }
 }
 

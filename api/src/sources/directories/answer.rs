@@ -1,7 +1,7 @@
 //! What a directory says about a user, in a form that all kinds of directories share.
 
 use flotilla_auth::{PublicKey, key};
-use flotilla_model::{Membership, User, Username};
+use flotilla_model::Username;
 use serde_json::Value;
 
 /// What a directory says about a user.
@@ -49,16 +49,6 @@ impl Answer {
             Answer { username, fields, is_whole, is_vouched, defaults, checks_keys, leaves_passwords, entry, warnings };
         answer.drop_unusable_keys();
         answer
-    }
-
-    /// Says that the primary group of a server's answer is a secondary one of `user`, if that is so.
-    pub fn demotion(&self, user: &User) -> Option<String> {
-        let primary = self.fields["groups"].as_array()?.iter().find(|one| one["type"] == 1)?["name"].as_str()?;
-        let held = user.groups.iter().find(|one| one.group.as_str() == primary)?;
-
-        (held.membership != Membership::Primary).then(|| {
-            format!("group {primary} counts as a secondary one, so its home, quotas and permissions for / do not apply")
-        })
     }
 
     pub(super) fn entry_id(&self) -> Option<&str> {

@@ -19,8 +19,8 @@ pub struct DirectoryBounds {
     pub credentials_only: bool,
     /// The source whose rows must be imported before the directory creates users.
     pub after_import: Option<Name>,
-    /// Whether the directory is a hook, which names all groups of a user. A server's come from the section's mappings.
-    pub is_hook: bool,
+    /// The fields that a server writes. It is `None` for a hook, which writes all fields.
+    pub fields: Option<Vec<&'static str>>,
     /// The folder that holds the homes, or empty if there is none.
     pub home_below: String,
     pub stores: Vec<String>,

@@ -34,16 +34,29 @@ impl Round<'_> {
         if self.question.recheck.is_some() {
             return Ok(stored);
         }
-        let fits = match (checks::password(given.clone(), kind)?, self.question.credential) {
-            (Password::ToHash(plain), _) => self.matches(stored.as_deref(), &plain.into()).await?,
-            (Password::Hashed(hash), Credential::Password(typed))
-                if stored.as_ref().is_some_and(|old| *old != hash) =>
-            {
-                self.matches(Some(&hash), typed).await? && self.matches(stored.as_deref(), typed).await?
+
+        // A held password is not the hook's. A new salt for the hook's own would look like its change.
+        let last = self.user.and_then(|user| self.state.last_answer(user)).map(|row| row.given.password_hash.clone());
+        let mut known = Vec::from_iter(stored.into_iter().chain(last.flatten()));
+        known.dedup();
+
+        for hash in known {
+            if self.fits(&given, kind, &hash).await? {
+                return Ok(Some(hash));
             }
-            (Password::Hashed(_), _) => false,
-        };
-        if fits { Ok(stored) } else { self.service.hash(given, kind).await.map(Some) }
+        }
+        self.service.hash(given, kind).await.map(Some)
+    }
+
+    /// Returns whether `known` is a hash of the password that a hook has given.
+    async fn fits(&self, given: &str, kind: PasswordKind, known: &str) -> Result<bool, ApiError> {
+        Ok(match (checks::password(given.to_owned(), kind)?, self.question.credential) {
+            (Password::ToHash(plain), _) => self.matches(Some(known), &plain.into()).await?,
+            (Password::Hashed(hash), Credential::Password(typed)) if hash != known => {
+                self.matches(Some(&hash), typed).await? && self.matches(Some(known), typed).await?
+            }
+            (Password::Hashed(hash), _) => hash == known,
+        })
     }
 
     /// Returns what to remember of a hook's answer, which has listed `keys`.
@@ -72,32 +85,20 @@ impl Round<'_> {
         }
     }
 
-    /// Returns what to remember of an LDAP entry, and adds the user's imported keys to the entry's `keys`.
-    ///
-    /// Without that, an entry that never had a key would revoke the row's. A key that the entry has lost still goes.
-    pub(super) fn entry_credentials(&self, keys: &mut Vec<String>) -> HookCredentials {
+    /// Returns what to remember of an LDAP entry. `listed` are its keys, if the directory reads any.
+    pub(super) fn entry_credentials(&self, listed: Vec<KeyFingerprint>) -> HookCredentials {
         if self.answer.fields["public_keys"].is_null() {
             let last = self.user.and_then(|user| self.state.last_answer(user)).map(|row| row.credentials.clone());
             return last.unwrap_or(HookCredentials { keys: Some(Vec::new()), has_password: false });
         }
-
-        let listed = BTreeSet::from_iter(keys.iter().filter_map(|line| KeyFingerprint::of(line)));
-        if let Some(user) = self.user {
-            let is_listed = |line: &str| KeyFingerprint::of(line).is_some_and(|key| listed.contains(&key));
-            let mut all = self.state.imported_keys(user);
-            all.retain(|line| is_listed(line) || !self.state.is_listed_key(user, line));
-
-            keys.retain(|line| all.iter().all(|other| KeyFingerprint::of(other) != KeyFingerprint::of(line)));
-            all.append(keys);
-            *keys = all;
-        }
-        HookCredentials { keys: Some(Vec::from_iter(listed)), has_password: false }
+        HookCredentials { keys: Some(listed), has_password: false }
     }
 
     /// Returns why the credential is not that of `user`, or `None` if it is.
     pub(super) async fn credential_refusal(&self, user: &User) -> Result<Option<String>, ApiError> {
         let question = self.question;
         let is_right = match question.credential {
+            Credential::PublicKeyOffer(key) | Credential::PublicKey(key) if self.is_removed(key) => false,
             _ if self.answer.is_vouched || question.is_trial => true,
             Credential::Password(typed) => self.matches(user.password_hash.as_deref(), typed).await?,
             Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => self.has_key(user, key),
@@ -117,6 +118,10 @@ impl Round<'_> {
     /// Returns whether the stored record has accepted the credential. That counts for no other user.
     pub(super) fn was_right(&self) -> bool {
         self.question.is_verified && self.question.user.is_some_and(|asked| asked.username == *self.username())
+    }
+
+    fn is_removed(&self, key: &PublicKey) -> bool {
+        self.user.is_some_and(|user| self.state.is_removed_key(user, KeyFingerprint::of_blob(key.blob())))
     }
 
     fn has_key(&self, user: &User, key: &PublicKey) -> bool {

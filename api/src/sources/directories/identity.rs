@@ -87,7 +87,7 @@ fn of_alias<'a>(state: &'a State, directory: &str, asked: &str, entry: &Entry) -
 fn is_newer(state: &State, entry: &Entry, user: &User) -> bool {
     let last_login = state.activity(&user.username).last_login.max(user.created_at);
     let is_late = unix_ms(&entry.created).is_some_and(|created| created > last_login + CLOCK_SKEW_MS);
-    !entry.id.is_empty() && is_late && state.last_answer(user).is_some()
+    is_late && state.last_answer(user).is_some()
 }
 
 /// Parses a time such as `20260131235959Z`.

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
+use flotilla_model::command::{AnswerWrite, DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
 use flotilla_model::{
-    AccountId, Command, CommandId, GroupSpec, HookCredentials, MappedGroups, Name, Rule, State, Status, User, UserSpec,
+    AccountId, Command, CommandId, FollowedAnswer, GroupSpec, HookCredentials, Name, Rule, State, User, UserSpec,
     Username, WallTime, merge,
 };
 use flotilla_session::Credential;
@@ -20,7 +20,7 @@ use crate::service::records::filesystem::WithSecret;
 use crate::service::records::foreign_homes::other_tenant;
 use crate::service::{Caller, Service};
 
-/// How often an answer is merged again because the user has changed, as it does during parallel first logins.
+/// How often an answer is compared again because the user has changed, as it does during parallel first logins.
 const MAX_ROUNDS: usize = 16;
 
 pub enum AnswerOutcome {
@@ -41,9 +41,9 @@ pub(super) struct Round<'a> {
 }
 
 /// What a valid answer asks the cluster to store.
-struct Proposal {
-    given: UserSpec,
-    mapped: Option<MappedGroups>,
+pub(super) struct Proposal {
+    /// The answer, completed from the stored user or from the defaults.
+    pub answer: UserSpec,
     filesystem: serde_json::Value,
     sealed: Option<Vec<u8>>,
     credentials: HookCredentials,
@@ -91,7 +91,7 @@ impl Round<'_> {
         if let Some(user) = self.user.filter(|user| user.rules.checked_by != self.bounds.name) {
             return self.of_foreign_user(user).await;
         }
-        if self.bounds.credentials_only {
+        if self.only_checks() {
             return self.check_only().await;
         }
         // A recheck must not bring back a user whom an admin has just removed.
@@ -107,35 +107,37 @@ impl Round<'_> {
             let why = format!("names a user whom directory {directory:.64} is to check: it waits for the next round");
             return Ok(self.bounds.refused(&why));
         }
-        let Proposal { given, mapped, filesystem, sealed, credentials } = self.proposal().await?;
-        let merged = self.user.map(|user| self.state.merge_answer(user, given.clone(), mapped.as_ref()));
-        if let Some((user, merged)) = self.user.zip(merged.as_ref())
-            && let Some(source) = self.state.owner_of(user)
+        if let Some(why) =
+            self.state.why_not_created(&self.bounds.name, self.username()).filter(|_| self.user.is_none())
         {
-            return self.check_owned(user, source, sealed.is_some() || merged.spec != user.spec()).await;
-        }
-        if let Some(field) = merged.as_ref().and_then(|merged| merged.unapplied.first()) {
-            let why = format!(
-                "has revoked a right that an admin's edit retains ({field}): \
-                 remove it from the user, since `flotilla directory reset` may keep it"
-            );
-            self.close_account(given, credentials).await?;
             return Ok(self.bounds.refused(&why));
         }
-        let (merged, to_remember) = match merged {
-            Some(merged) => (merged.spec, merged.given),
-            None => (given.clone(), given.clone()),
-        };
-        let unsaved = self.unsaved(&merged);
+        self.write().await
+    }
+
+    fn only_checks(&self) -> bool {
+        self.bounds.credentials_only || self.user.is_some_and(|user| !self.state.directory_writes(user))
+    }
+
+    /// Decides about a user whom the directory writes or creates.
+    async fn write(&self) -> Result<DirectoryVerdict, ApiError> {
+        let Proposal { answer, filesystem, sealed, mut credentials } = self.proposal().await?;
+        let mut followed = self.followed(&answer);
+        if self.answer.entry.is_some() {
+            credentials = self.entry_credentials(std::mem::take(&mut followed.listed_keys));
+        }
+
+        let unsaved = self.unsaved(&followed.spec);
         let refused = |why: &String| self.bounds.refused(&format!("knows the user, but {why}"));
         let refusal = self.credential_refusal(&unsaved).await?;
         // A credential that the answer revokes is proof enough to store that, which ends its sessions.
         if let Some(why) = refusal.as_ref().filter(|_| !self.was_right()) {
             return Ok(refused(why));
         }
-        let (before, sealed) = (self.user.map(|user| user.spec()), sealed.filter(|_| merged.home == given.home));
-        let held = self.user.map(|user| self.with_imported_groups(user));
-        self.bounds.check(self.service, held.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
+
+        let before = self.user.map(|user| user.spec());
+        let sealed = sealed.filter(|_| followed.spec.home == answer.home);
+        self.bounds.check(self.service, before.as_ref(), &followed.spec, sealed.as_ref().map(|_| &filesystem))?;
         self.check_undecided_groups()?;
         if self.user.is_none() {
             self.check_no_row_waits()?;
@@ -146,10 +148,28 @@ impl Round<'_> {
             let why = format!("it lies in the home of {}, who has another role", other.username);
             return Err(ApiError::field("home_dir", why));
         }
-        let is_stored = sealed.is_none() && before.as_ref() == Some(&merged) && self.is_linked();
+
+        // The suspension comes first, so that no login gets in between it and the answer.
+        let mut suspension = None;
+        if let Some(user) = self.user {
+            let gives_groups = followed.mapped.as_ref().is_some_and(|mapped| mapped.has_mappings);
+            if let Some(why) = self.state.dispute_of_first_groups(user, &answer.groups).filter(|_| gives_groups) {
+                return Ok(self.suspend(user, &why, None).await?.unwrap_or(DirectoryVerdict::Accepted(unsaved)));
+            }
+
+            if let Some(why) = &followed.dispute {
+                // A reset gives these values to the user, so the directory's bounds must hold for them too.
+                let allowed = UserSpec { home: followed.spec.home.clone(), ..answer };
+                let is_allowed = self.bounds.check(self.service, before.as_ref(), &allowed, None).is_ok();
+                suspension = self.suspend(user, why, is_allowed.then_some(allowed)).await?;
+            }
+        }
+
+        let is_stored = sealed.is_none() && before.as_ref() == Some(&followed.spec) && self.is_linked();
         let is_remembered = |user: &User| {
-            let last = self.state.last_answer(user).filter(|_| self.state.mapped_groups(user) == mapped.as_ref());
-            last.is_some_and(|row| row.credentials == credentials && row.given == to_remember)
+            let last =
+                self.state.last_answer(user).filter(|_| self.state.mapped_groups(user) == followed.mapped.as_ref());
+            last.is_some_and(|row| row.credentials == credentials && row.given == followed.given)
         };
         let is_offer = matches!(self.question.credential, Credential::PublicKeyOffer(_));
         let user = match self.user {
@@ -160,11 +180,19 @@ impl Round<'_> {
             }
             _ if is_offer => unsaved,
             _ if self.question.is_trial => {
-                self.try_out(self.command(given, mapped, sealed, credentials)).await.map(|()| unsaved)?
+                self.try_out(self.command(&followed, sealed, credentials)).await.map(|()| unsaved)?
             }
-            _ => self.store(self.command(given, mapped, sealed, credentials), &merged).await?,
+            _ => self.store(self.command(&followed, sealed, credentials), &followed.spec).await?,
         };
-        Ok(refusal.as_ref().map_or(DirectoryVerdict::Accepted(user), refused))
+        Ok(suspension.unwrap_or_else(|| refusal.as_ref().map_or(DirectoryVerdict::Accepted(user), refused)))
+    }
+
+    fn followed(&self, answer: &UserSpec) -> FollowedAnswer {
+        let fields = self.bounds.fields.as_deref();
+        match self.user {
+            Some(user) => self.state.follow_answer(user, answer, fields),
+            None => FollowedAnswer::of_new_user(answer.clone(), fields),
+        }
     }
 
     /// Returns the source whose deleted row keeps the directory from creating this user.
@@ -208,93 +236,33 @@ impl Round<'_> {
         of_entry.chain([self.username()])
     }
 
-    /// Disables a refused user whose hook cannot be asked again, so that its sessions and certificates end. The status
-    /// counts as the hook's, so the next answer that can be applied enables the user.
-    async fn close_account(&self, given: UserSpec, credentials: HookCredentials) -> Result<(), ApiError> {
-        let Some(user) = self.user.filter(|user| user.status == Status::Enabled) else { return Ok(()) };
-        if !self.answer.is_whole || !self.answer.is_vouched || self.question.is_trial {
-            return Ok(());
-        }
-
-        let closed = UserSpec { status: Status::Disabled, ..given };
-        let merged = self.state.merge_answer(user, closed.clone(), None);
-        if merged.unapplied.is_empty() {
-            self.store(self.command(closed, None, None, credentials), &merged.spec).await?;
-        }
-        Ok(())
-    }
-
-    async fn proposal(&self) -> Result<Proposal, ApiError> {
+    pub(super) async fn proposal(&self) -> Result<Proposal, ApiError> {
         let mut input =
             DirectoryLogins::new(self.service).answered_user(self.bounds, self.state, self.user, self.answer)?;
         let password_hash = self.password_hash(input.password.take(), input.password_kind).await?;
         let filesystem = input.filesystem.clone();
-        let WithSecret { record: mut given, sealed } = self.service.spec(self.username(), input).await?;
-        given.password_hash = password_hash;
-        let credentials = match self.answer.entry {
-            Some(_) => self.entry_credentials(&mut given.public_keys),
-            None => self.hook_credentials(&mut given.public_keys),
-        };
+        let WithSecret { record: mut answer, sealed } = self.service.spec(self.username(), input).await?;
+        answer.password_hash = password_hash;
+        let credentials = self.hook_credentials(&mut answer.public_keys);
         let checked_by = if self.bounds.new_users_only { String::new() } else { self.bounds.name.clone() };
-        given.rules.extend([Rule::CheckedBy(checked_by)]);
-        let mapped = self.mapped_groups(&given)?;
-        Ok(Proposal { given: self.stated(given), mapped, filesystem, sealed, credentials })
-    }
-
-    /// Returns the groups that a server gives in a completed answer. A hook has no groups of its own.
-    fn mapped_groups(&self, completed: &UserSpec) -> Result<Option<MappedGroups>, ApiError> {
-        if self.bounds.is_hook {
-            return Ok(None);
-        }
-
-        let has_mappings = !self.answer.fields["groups"].is_null();
-        let mut groups = if has_mappings { completed.groups.clone() } else { Vec::new() };
-        if let Some(user) = self.user {
-            groups = self.state.place_groups(user, groups).map_err(|fields| {
-                let why = format!(
-                    "together with this user's imported row, they would lift a limit on {}: \
-                     make the row and the groups agree",
-                    fields.join(", ")
-                );
-                ApiError::field("groups", why)
-            })?;
-        }
-        Ok(Some(MappedGroups { groups, has_mappings }))
-    }
-
-    /// Returns the user's own values, with all groups of its import. The directory's bounds do not apply to those.
-    fn with_imported_groups(&self, user: &User) -> UserSpec {
-        let mut spec = user.spec();
-        spec.groups.extend(self.state.imported_memberships(user));
-        spec
-    }
-
-    /// Returns what the directory itself says in a completed answer.
-    fn stated(&self, completed: UserSpec) -> UserSpec {
-        let Some(user) = self.user else { return completed };
-        let mut stated = self.state.without_repeated_edits(user, completed.clone());
-
-        // An LDAP server never sees the stored user, so it repeats nothing.
-        let is_from_entry = |field: &str| self.answer.entry.is_some() && !self.answer.fields[field].is_null();
-        if is_from_entry("groups") {
-            stated.groups = completed.groups;
-        }
-        if is_from_entry("public_keys") {
-            stated.public_keys = completed.public_keys;
-        }
-        stated
+        answer.rules.extend([Rule::CheckedBy(checked_by)]);
+        Ok(Proposal { answer, filesystem, sealed, credentials })
     }
 
     /// Returns whether the answer takes a right away. An invalid field may be a restriction, so it counts too.
     async fn may_revoke(&self) -> bool {
         let Some(user) = self.user else { return true };
-        if self.bounds.credentials_only {
-            return false;
+        if self.only_checks() {
+            return self
+                .dispute_of_mixed(user)
+                .await
+                .map_or_else(|error| error.code != Code::Unavailable, |why| why.is_some());
         }
 
         match self.proposal().await {
             Ok(proposal) => {
-                self.state.answer_revokes(user, proposal.given, proposal.mapped.as_ref(), WallTime(wall_ms()))
+                let FollowedAnswer { spec, dispute, .. } = self.followed(&proposal.answer);
+                dispute.is_some() || self.state.revokes(user, spec, WallTime(wall_ms()))
             }
             Err(error) => !matches!(error.code, Code::Unavailable),
         }
@@ -343,21 +311,19 @@ impl Round<'_> {
         Arc::new(User::create(self.username().clone(), in_force, AccountId(0), 0, WallTime(wall_ms())))
     }
 
-    fn command(
-        &self,
-        spec: UserSpec,
-        mapped: Option<MappedGroups>,
-        sealed: Option<Vec<u8>>,
-        credentials: HookCredentials,
-    ) -> Command {
-        let (username, expected_revision) = (self.username().clone(), self.user.map(|user| user.revision));
-        let answer = DirectoryAnswer { directory: self.bounds.name.clone(), username, expected_revision, spec, sealed };
+    fn command(&self, followed: &FollowedAnswer, sealed: Option<Vec<u8>>, credentials: HookCredentials) -> Command {
+        let answer = DirectoryAnswer {
+            directory: self.bounds.name.clone(),
+            username: self.username().clone(),
+            expected_revision: self.user.map(|user| user.revision),
+            spec: followed.spec.clone(),
+            sealed,
+        };
+
         let entry = self.answer.entry_id().map(String::from);
-        let identified = Box::new(IdentifiedAnswer { answer, entry, cases: name::cases(self.username()), credentials });
-        Command::Directory(match mapped {
-            Some(mapped) => DirectoryCommand::Mapped(identified, mapped),
-            None => DirectoryCommand::Identified(identified),
-        })
+        let identified = IdentifiedAnswer { answer, entry, cases: name::cases(self.username()), credentials };
+        let write = AnswerWrite { identified, given: followed.given.clone(), mapped: followed.mapped.clone() };
+        Command::Directory(self.state.directory_command(DirectoryCommand::Write(write.into())))
     }
 
     /// Fails if apply would refuse the answer.

@@ -1,6 +1,6 @@
 //! Carries through a dump which groups an LDAP server or Tahoe's account server gave to each user.
 //!
-//! A loaded user's groups would otherwise count as an admin's, and the server could never remove them.
+//! A loaded user's groups would otherwise count as an admin's edit, and be held against the server.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ pub(super) type DirectoryGroups = BTreeMap<String, Vec<MembershipBody>>;
 pub(super) fn shown(state: &State) -> DirectoryGroups {
     let mut section = DirectoryGroups::new();
     for user in state.users_after(None) {
-        if let Some(groups) = state.groups_only_of_directory(user) {
-            section.insert(user.username.to_string(), groups.iter().map(membership_shown).collect());
+        if let Some(mapped) = state.mapped_groups(user).filter(|mapped| mapped.has_mappings) {
+            section.insert(user.username.to_string(), mapped.groups.iter().map(membership_shown).collect());
         }
     }
     section

@@ -118,8 +118,8 @@ impl ValidatedDump {
             let mut spec = user.spec();
             omitted.patch(state, name, loaded.record.clone()).apply(&mut spec);
             let checked = match loaded.sealed {
-                Some(_) => state.check_not_owned(user, "filesystem"),
-                None => state.check_owned_edit(user, &spec),
+                Some(_) if state.owns_field(user, "home_dir") => state.check_not_owned(user, "filesystem"),
+                _ => state.check_owned_edit(user, &spec),
             };
             checked.map_err(|refusal| in_row("users", at, refusal.into()))?;
         }

@@ -14,7 +14,9 @@ pub(crate) fn record(state: &State, source: &Name, key: &RecordKey) -> Option<Re
     let is_safe = entry.is_some_and(|entry| entry.spec.mode == BanMode::Safe);
 
     let (kind, name) = kind_and_name(key);
-    Some(Record { kind: kind.into(), name, revision: state.record_revision(key), edited_by_hand, is_safe })
+    let held = state.held_fields_of_record(key).map(|(_, fields)| fields).unwrap_or_default();
+    let held_fields = held.into_iter().map(String::from).collect();
+    Some(Record { kind: kind.into(), name, revision: state.record_revision(key), edited_by_hand, is_safe, held_fields })
 }
 
 pub(crate) fn key_text(key: &RecordKey) -> String {

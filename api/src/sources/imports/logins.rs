@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_model::command::ImportedUser;
-use flotilla_model::{PlannedRound, State, Status, WallTime};
+use flotilla_model::command::{ImportedUser, RowMode};
+use flotilla_model::{Name, PlannedRound, State, Status, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Logins;
 use flotilla_proto::admin::v1::row_verdict::Kind;
@@ -23,7 +23,7 @@ const MAX_TRIALS: usize = 8;
 
 /// What a login would meet after the run.
 enum Trial {
-    Admitted { note: Option<String> },
+    Admitted,
     LockedOut(String),
     Untried,
 }
@@ -37,24 +37,22 @@ impl Importer<'_> {
         tried: Logins,
         response: &mut v1::JudgeRowsResponse,
     ) {
-        let mut shared_groups = BTreeSet::new();
+        let mut names = BTreeSet::new();
         let mut trials = Vec::new();
         for (at, row) in &rows {
+            let name = &row.spec.rules.checked_by;
+            names.insert(name);
+
             let verdict = &mut response.verdicts[*at];
             if matches!(verdict.kind(), Kind::Conflict | Kind::Refused) {
                 continue;
             }
 
             let is_written = verdict.kind() != Kind::Unchanged;
-            let merges = verdict.merges;
-            let planned = move || planned_state(round, row, is_written, merges);
-            if let Some(note) = self.note_on_home(&round.trial, row, planned) {
-                add_note(verdict, &note);
-                response.moved.push(row.username.to_string());
-            }
+            let mode = super::steps::mode(verdict.merges, verdict.renews);
+            let planned = move || planned_state(round, row, is_written, mode);
 
             let is_open = row.spec.status == Status::Enabled;
-            let name = &row.spec.rules.checked_by;
             let Some(directory) = self.directory_named(name) else {
                 if is_open {
                     add_note(verdict, &format!("cannot log in: this node has no directory {name}"));
@@ -63,15 +61,17 @@ impl Importer<'_> {
                 continue;
             };
 
-            let groups = row.spec.groups.iter().map(|one| &one.group);
-            shared_groups.extend(groups.filter(|group| directory.mapped_groups().contains(group)));
-
             let is_due = tried == Logins::OfAllRows || (tried == Logins::OfWrittenRows && is_written);
             if is_due && is_open && directory.has_entries() {
                 trials.push(async move { (*at, row, self.try_login(directory, row, planned()).await) });
             }
         }
-        response.shared_groups = shared_groups.into_iter().map(ToString::to_string).collect();
+
+        let writes = |name: &&&String| {
+            self.directory_named(name).is_some_and(|one| one.written_fields().is_none_or(|fields| !fields.is_empty()))
+        };
+        response.writing_directories = names.iter().filter(writes).map(ToString::to_string).collect();
+        response.directories = names.into_iter().cloned().collect();
 
         response.untried_logins = trials.len() as u64;
         let deadline = tokio::time::sleep(request_context::cap_timeout(2 * TRIAL_TIME) / 2);
@@ -79,8 +79,7 @@ impl Importer<'_> {
         for (at, row, trial) in Box::pin(results).collect::<Vec<_>>().await {
             match trial {
                 Trial::Untried => continue,
-                Trial::Admitted { note: None } => {}
-                Trial::Admitted { note: Some(note) } => add_note(&mut response.verdicts[at], &note),
+                Trial::Admitted => {}
                 Trial::LockedOut(why) => {
                     add_note(&mut response.verdicts[at], &format!("cannot log in: {why}"));
                     response.locked_out.push(row.username.to_string());
@@ -95,23 +94,10 @@ impl Importer<'_> {
         self.service.directories_for(None).into_iter().find(|one| one.name() == name)
     }
 
-    /// Names the home of a user whom a login has moved to the home of a directory's group.
-    fn note_on_home(
-        &self,
-        state: &State,
-        row: &ImportedUser,
-        planned: impl FnOnce() -> Option<State>,
-    ) -> Option<String> {
-        let user = state.user(&row.username)?;
-        let group = state.group_that_replaces_home(user)?;
-
-        let home = self.service.home_dir(&user.home);
-        let stays = planned()?.user(&row.username)?.home == user.home;
-        Some(if stays {
-            format!("its home is {home}, which the directory's group {group} gives, and not the row's")
-        } else {
-            format!("it leaves the home {home} of the directory's group {group}, and its files stay there")
-        })
+    /// Returns a directory that would create users for the source's rows that have none, if the source were retired.
+    pub(crate) fn waiting_directory<'a>(&self, state: &'a State, source: &Name) -> Option<&'a str> {
+        state.source_directory(source).filter(|row| row.has_waiting_rows)?;
+        state.directories_of(source).find(|name| self.directory_named(name).is_none_or(Directory::creates_users))
     }
 
     async fn try_login(&self, directory: &dyn Directory, row: &ImportedUser, planned: Option<State>) -> Trial {
@@ -130,16 +116,16 @@ impl Importer<'_> {
             Ok(DirectoryVerdict::Accepted(user)) if user.username != row.username => {
                 Trial::LockedOut(format!("directory {name} gives this name to the user {}", user.username))
             }
-            Ok(_) => Trial::Admitted { note: finding.demotion.map(|note| format!("directory {name}: {note}")) },
+            Ok(_) => Trial::Admitted,
         }
     }
 }
 
-fn planned_state(round: &PlannedRound, row: &ImportedUser, is_written: bool, merges: bool) -> Option<State> {
+fn planned_state(round: &PlannedRound, row: &ImportedUser, is_written: bool, mode: RowMode) -> Option<State> {
     if !is_written {
         return Some(round.trial.clone());
     }
-    round.trial.with_row(&round.source, row, merges, WallTime(wall_ms()))
+    round.trial.with_row(&round.source, row, mode, WallTime(wall_ms()))
 }
 
 fn add_note(verdict: &mut v1::RowVerdict, note: &str) {

@@ -54,9 +54,9 @@ impl Importer<'_> {
             let mut misfits = BTreeMap::new();
             for user in imported.chain(looked_up(&state, &source)) {
                 // The end of a move changes the home, and the next round would take that back.
-                if state.move_of(&user.username).is_some_and(|row| row.is_open()) {
+                if state.move_of(&user.username).is_some_and(|row| row.is_open()) && state.maps(&source, "home_dir") {
                     misfits.insert(user.username.to_string(), "its files are being moved".to_owned());
-                } else if user.revision > planned_at && edits_of(&state, user, None).is_some() {
+                } else if user.revision > planned_at && edits_of(&state, &source, user, None).is_some() {
                     misfits.insert(user.username.to_string(), CHANGED.to_owned());
                 }
                 if misfits.len() == MAX_MISFITS {
@@ -75,8 +75,8 @@ pub(crate) fn looked_up<'a>(state: &'a State, source: &'a Name) -> impl Iterator
 }
 
 /// Returns what a user of a source would lose, if anything. `row` is its planned row, if that is known.
-pub(crate) fn edits_of(state: &State, user: &User, row: Option<&UserSpec>) -> Option<Edits> {
-    let edits = Some(state.dropped_edits(user, row)).filter(|edits| *edits != DroppedEdits::default())?;
+pub(crate) fn edits_of(state: &State, source: &Name, user: &User, row: Option<&UserSpec>) -> Option<Edits> {
+    let edits = Some(state.dropped_edits(source, user, row)).filter(|edits| *edits != DroppedEdits::default())?;
     Some(Edits {
         username: user.username.to_string(),
         fields: edits.fields.into_iter().map(String::from).collect(),

@@ -1,10 +1,10 @@
 //! The read-only queries that build an import plan.
 
 use flotilla_auth::name;
-use flotilla_model::command::{ImportedUser, UserSecrets};
+use flotilla_model::command::{ImportedUser, RowMode, UserSecrets};
 use flotilla_model::{
-    Difference, GroupSpec, ImportRefusal, ImportState, LogIndex, MergePreview, Name, Refusal, Source, State, Username,
-    WallTime,
+    Difference, GroupSpec, ImportRefusal, ImportState, LogIndex, Name, Refusal, RowOutcome, Source, State, UserSpec,
+    Username, WallTime,
 };
 
 use super::{Importer, PlanBase, cluster_id, stale_plan_error};
@@ -48,36 +48,35 @@ impl Importer<'_> {
     }
 }
 
-/// Decides whether importing `user` would create a user, change one, do nothing, or cause a conflict. Manual edits to
-/// the existing user are a conflict, unless `overwrite` is set or the source owns the user.
+/// Decides whether importing a row would create a user, change one, do nothing, or cause a conflict.
+/// Also returns what the row does to a stored user that it may write.
 pub(crate) fn verdict(
     state: &State,
     source: &Name,
-    (user, secrets): &(ImportedUser, UserSecrets),
-    overwrite: bool,
-) -> Result<Verdict, ApiError> {
-    let standing = state.import_state(source, &user.username);
-    let owned = state.user(&user.username).filter(|here| state.owner_of(here) == Some(source));
-    let replaces = overwrite || owned.is_some() || is_adopted(state, source, &user.username);
-    let wins = replaces && !matches!(standing, ImportState::OfSource(_));
-    if standing == ImportState::MadeByHand && !wins && state.owns_users(source) {
-        let why = match state.user(&user.username) {
-            Some(here) if state.may_take_over(source, here) => "a directory has created the user",
-            _ => "the user was made or taken over here, so its row revokes nothing",
-        };
-        return Ok(Verdict::Conflict(format!("{why}: `--overwrite NAME` replaces it")));
-    }
-    if let Some(why) = standing.conflict("user").filter(|_| !wins) {
-        return Ok(Verdict::Conflict(why));
+    (row, secrets): &(ImportedUser, UserSecrets),
+    mode: RowMode,
+) -> Result<(Verdict, Option<RowOutcome>), ApiError> {
+    let overwrites = mode == RowMode::Overwrites;
+    if let Some(why) = foreign_user_conflict(state, source, &row.username, overwrites) {
+        return Ok((Verdict::Conflict(why), None));
     }
 
-    let is_in_step = standing == ImportState::InStep || owned.is_some_and(|here| state.has_row(here, &user.spec));
-    let mut difference = state.preview_import(source, user, WallTime(wall_ms()))?;
-    if let Some(why) = tenant_conflict(state, source, user).filter(|_| !overwrite) {
-        return Ok(Verdict::Conflict(why));
+    let previewed = state.preview_import(source, (row, secrets), mode, WallTime(wall_ms()))?;
+    let own = previewed.as_ref().map_or(&row.spec, |(outcome, _)| &outcome.spec);
+    if let Some(why) = tenant_conflict(state, source, &row.username, own).filter(|_| !overwrites) {
+        return Ok((Verdict::Conflict(why), None));
     }
-    let leaves_store = state.filesystem(&user.username).is_some() && !user.spec.home.is_on_own_store();
-    if secrets.filesystem.is_some() || leaves_store {
+
+    let Some((user, (outcome, mut difference))) = state.user(&row.username).zip(previewed) else {
+        if !overwrites && state.is_reserved_for_others(&row.username, row.spec.role.as_ref()) {
+            let why = "a removed user of another role may have left files under this name";
+            return Ok((Verdict::Conflict(why.into()), None));
+        }
+        return Ok((case_conflict(state, source, &row.username).map_or(Verdict::Create, Verdict::Conflict), None));
+    };
+
+    let leaves_store = state.filesystem(&row.username).is_some() && !outcome.spec.home.is_on_own_store();
+    if outcome.takes_store || leaves_store {
         difference.fields.retain(|field| field != "home_dir");
         difference.fields.push("filesystem".into());
     }
@@ -85,14 +84,32 @@ pub(crate) fn verdict(
         difference.fields.push("totp_config".into());
         difference.cuts = true;
     }
-    Ok(match state.user(&user.username) {
-        None if !overwrite && state.is_reserved_for_others(&user.username, user.spec.role.as_ref()) => {
-            Verdict::Conflict("a removed user of another role may have left files under this name".into())
-        }
-        None => case_conflict(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
-        Some(_) if difference.fields.is_empty() && is_in_step => Verdict::Unchanged,
-        Some(here) => Verdict::Change { difference, revision: here.revision },
-    })
+
+    let is_due = outcome.is_due || !difference.fields.is_empty();
+    let verdict = if is_due { Verdict::Change { difference, revision: user.revision } } else { Verdict::Unchanged };
+    Ok((verdict, Some(outcome)))
+}
+
+/// Returns why a source must not write the user of this name, or create it.
+fn foreign_user_conflict(state: &State, source: &Name, username: &Username, overwrites: bool) -> Option<String> {
+    let standing = state.import_state(source, username);
+    if overwrites && !matches!(standing, ImportState::OfSource(_)) {
+        return None;
+    }
+    let Some(user) = state.user(username).filter(|_| !matches!(standing, ImportState::OfSource(_))) else {
+        return standing.conflict("user");
+    };
+
+    let why = if state.last_row_of(source, user).is_some() || state.owner_of(user) == Some(source) {
+        return None;
+    } else if state.follows_source(source, username) {
+        "edited here since the last import"
+    } else if state.may_take_over(source, user) {
+        "a directory has created the user"
+    } else {
+        "a user of this name was made here or taken over, so its row revokes nothing"
+    };
+    Some(format!("{why}: `--overwrite NAME` replaces it"))
 }
 
 /// Returns the conflict message for a row whose `field` shows that it has replaced the row of the user here.
@@ -109,55 +126,20 @@ pub(crate) fn another_user_conflict(field: &str, is_owned: bool) -> String {
     )
 }
 
-/// Decides what merging `user` into the user whom an admin has edited would do. Also returns a note on the edits.
-pub(crate) fn merge_verdict(
-    state: &State,
-    source: &Name,
-    (user, secrets): &(ImportedUser, UserSecrets),
-) -> Result<(Verdict, Option<String>), ApiError> {
-    let MergePreview { mut difference, is_due, moves_home, mut kept, overruled } =
-        state.preview_merge(user, WallTime(wall_ms()))?;
-    let follows_home = difference.fields.iter().any(|field| ["home_dir", "groups", "role"].contains(&field.as_str()));
-    if let Some(why) = tenant_conflict(state, source, user).filter(|_| follows_home) {
-        return Ok((Verdict::Conflict(why), None));
-    }
-    if moves_home && (secrets.filesystem.is_some() || state.filesystem(&user.username).is_some()) {
-        difference.fields.retain(|field| field != "home_dir");
-        difference.fields.push("filesystem".into());
-    } else if secrets.filesystem.is_some() {
-        kept.push("filesystem");
-    }
-    if secrets.totp.is_some() {
-        difference.fields.push("totp_config".into());
-        difference.cuts = true;
-    }
-    let verdict = match state.user(&user.username) {
-        Some(here) if is_due || secrets.totp.is_some() => Verdict::Change { difference, revision: here.revision },
-        _ if overruled.is_empty() => Verdict::Unchanged,
-        _ => Verdict::Conflict(format!("{}: edited here, and changed at the source", overruled.join(", "))),
-    };
-    Ok((verdict, (!kept.is_empty()).then(|| format!("keeps what was edited here: {}", kept.join(", ")))))
-}
-
 /// Returns a conflict message if a member of a group would move into the home of another tenant's user. Homes that the
 /// source itself has nested are no conflict.
-fn tenant_conflict(state: &State, source: &Name, user: &ImportedUser) -> Option<String> {
-    if user.spec.groups.is_empty() {
+fn tenant_conflict(state: &State, source: &Name, username: &Username, own: &UserSpec) -> Option<String> {
+    if own.groups.is_empty() {
         return None;
     }
     let group = |name: &Name| state.record::<GroupSpec>(name).map(|row| &row.spec);
-    let home = merge(&user.username, 0, &user.spec, group).ok()?.home;
-    if state.user(&user.username).is_some_and(|stored| stored.home == home) {
+    let home = merge(username, 0, own, group).ok()?.home;
+    if state.user(username).is_some_and(|stored| stored.home == home) {
         return None;
     }
-    let other = &other_tenant(state, &home, user.spec.role.as_ref())?.username;
-    let is_foreign = *other != user.username && state.import_state(source, other) != ImportState::InStep;
+    let other = &other_tenant(state, &home, own.role.as_ref())?.username;
+    let is_foreign = other != username && state.import_state(source, other) != ImportState::InStep;
     is_foreign.then(|| format!("its home lies in the home of {other}, who has another role"))
-}
-
-/// Returns whether the directory with the source's name has added the user, so that the source may take it over.
-pub(crate) fn is_adopted(state: &State, source: &Name, username: &Username) -> bool {
-    state.user(username).is_some_and(|user| state.awaits_import(source, user))
 }
 
 /// Returns a conflict message if `username` differs from an existing user's name only by case.

@@ -2,8 +2,8 @@
 
 use flotilla_model::command::{AdvanceRun, GroupChange, RunStep};
 use flotilla_model::{
-    BanSpec, Cidr, Command, CommandOutput, FolderSpec, GroupSpec, ImportState, ImportedRecord, LogIndex, Name, NodeId,
-    Phase, RecordKey, Refusal, Rule, State, WallTime,
+    BanSpec, Cidr, Command, CommandOutput, Difference, FolderSpec, Followed, GroupSpec, ImportState, ImportedRecord,
+    LogIndex, Name, NodeId, Phase, RecordKey, Refusal, Rule, State, WallTime,
 };
 use flotilla_model::{PlannedRound, codec};
 use flotilla_proto::admin::v1::ImportRecord;
@@ -61,31 +61,48 @@ impl Importer<'_> {
         }
     }
 
-    /// Decides what merging a record into an edited group would do, and does that to `round`. Also returns a note on the
-    /// edits. Returns `None` if the record is not merged.
-    pub(crate) async fn group_merge_verdict(
+    /// Decides what a record would do to an edited one, and does that to `round`. Also returns a note on the held fields.
+    /// Returns `None` if the record replaces the stored one, or is in conflict with it.
+    pub(crate) async fn held_record_verdict(
         &self,
         round: &mut PlannedRound,
         given: &ImportRecord,
         tries_members: bool,
     ) -> Result<Option<(Verdict, Option<String>)>, ApiError> {
         let record = self.imported_record(&round.trial, given)?;
-        let ImportedRecord::Group(name, group) = record.clone() else { return Ok(None) };
-        round.groups.insert(name.clone(), Ok(GroupSpec::clone(&group)));
-
-        let is_edited = round.trial.record_state(&round.source, &record.key()) == ImportState::EditedByHand
-            && round.trial.group_follows_source(&round.source, &name);
-        let differing = |state: &State| state.record_difference(&record).unwrap_or_default().fields;
-        // An equal group has nothing to overwrite, but the source's values must still be stored.
-        let is_overwritten = given.overwrite && !differing(&round.trial).is_empty();
-        if !given.merges || !is_edited || is_overwritten {
-            return Ok(None);
+        let key = record.key();
+        if let ImportedRecord::Group(name, group) = &record {
+            round.groups.insert(name.clone(), Ok(GroupSpec::clone(group)));
         }
 
-        let change = GroupChange { name, group: *group, only_revokes: false };
-        let verdict = group_verdict(round, &change, tries_members).await?;
-        let kept = differing(&round.trial);
-        Ok(Some((verdict, (!kept.is_empty()).then(|| format!("keeps what was edited here: {}", kept.join(", "))))))
+        // An equal record has nothing to overwrite, but the source's values must still be stored.
+        let is_overwritten = given.overwrite && round.trial.record_difference(&record) != Some(Difference::default());
+        let has_step = round.trial.has_field_writers() || matches!(key, RecordKey::Group(_));
+        let followed = round.trial.follow_record(&round.source, &record).filter(|_| has_step && !is_overwritten);
+        let Some(Followed { values, given: now, held, disputed }) = followed else { return Ok(None) };
+
+        let mut note = (!held.is_empty()).then(|| format!("held here: {}", held.join(", ")));
+        if !disputed.is_empty() {
+            let why = format!("{}: held here, and changed at the source", disputed.join(", "));
+            if let RecordKey::ListEntry(range) = &key {
+                // No user can be suspended for it, so the round must fail.
+                return Err(ApiError::invalid(format!("{why}: `--overwrite ip_list_entry:{range}` replaces it")));
+            }
+            note = Some(why);
+            round.disputes.insert(key.clone(), disputed);
+        }
+
+        let difference = round.trial.record_difference(&values).unwrap_or_default();
+        if difference.fields.is_empty() && round.trial.last_record(&round.source, &key) == Some(now) {
+            return Ok(Some((Verdict::Unchanged, note)));
+        }
+
+        let revision = round.trial.record_revision(&key);
+        if tries_members {
+            try_on_members(&round.trial, &values, revision).await?;
+        }
+        round.trial.assume_record(&values, WallTime(wall_ms()))?;
+        Ok(Some((Verdict::Change { difference, revision }, note)))
     }
 
     /// Returns the step for a planned record, and the record that this step stores.
@@ -96,6 +113,10 @@ impl Importer<'_> {
             match self.imported_record(&state, given)? {
                 ImportedRecord::Group(name, group) if given.merges => {
                     GroupChange { name, group: *group, only_revokes: false }
+                }
+                record if given.merges => {
+                    let values = state.follow_record(source, &record).map_or_else(|| record.clone(), |it| it.values);
+                    return Ok((RunStep::FollowRecord { record, revision }, values));
                 }
                 record => return Ok((RunStep::Record { record: record.clone(), revision }, record)),
             }
@@ -223,6 +244,12 @@ pub(super) async fn group_verdict(
     change: &GroupChange,
     tries_members: bool,
 ) -> Result<Verdict, ApiError> {
+    let now = round.trial.group_of_change(&round.source, change);
+    let followed = now.and_then(|now| round.trial.follow_record(&round.source, &now));
+    if let Some(Followed { values, disputed, .. }) = followed.filter(|followed| !followed.disputed.is_empty()) {
+        round.disputes.insert(values.key(), disputed);
+    }
+
     let Some(group) = round.trial.preview_group_change(&round.source, change) else { return Ok(Verdict::Unchanged) };
     let record = ImportedRecord::Group(change.name.clone(), group.into());
     let revision = round.trial.record_revision(&record.key());

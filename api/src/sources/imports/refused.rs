@@ -66,7 +66,7 @@ impl Importer<'_> {
             remove(&mut json, &["home_dir"]);
         }
 
-        let (row, secrets) = self.imported_user(&json.to_string(), |_| None).await?;
+        let (row, secrets) = self.imported_user(&json.to_string(), false, |_| None).await?;
         if secrets.totp.is_some() {
             return Err(ApiError::field("filters.totp_config", "a refused row enrols nobody"));
         }

@@ -2,7 +2,7 @@
 
 use flotilla_auth::name;
 use flotilla_model::command::{ImportedUser, LostCredentials};
-use flotilla_model::{PlannedRound, Unapplied, User, Username, codec};
+use flotilla_model::{PlannedRound, RowChange, RowOutcome, Unapplied, User, codec};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Credentials;
 
@@ -25,7 +25,18 @@ impl Importer<'_> {
         response: &mut v1::JudgeRowsResponse,
     ) {
         let Ok(username) = name::username(&row.username) else { return };
-        let Some(user) = user_of_source(round, &username) else { return };
+        let Some(user) = round.trial.user(&username) else { return };
+        if !round.trial.follows_source(&round.source, &username) {
+            return;
+        }
+
+        let readings = row.password_digests.iter().take(MAX_READINGS);
+        let marks = Vec::from_iter(readings.map(|digest| mark(marker, digest, username.as_str())));
+        let lost = round.trial.revocation(
+            user,
+            row.tells_keys.then_some(&row.public_keys[..]),
+            row.tells_password.then_some(&marks[..]),
+        );
 
         let mut narrowing = Vec::new();
         if let Some(json) = &row.user_json {
@@ -34,7 +45,7 @@ impl Importer<'_> {
             let result = match self.refused_user(round, user, json, &row.untold_fields).await {
                 _ if is_another_user => Err(round.doubt(user, "its row has another created_at")),
                 Ok(rights) => {
-                    let (narrows, result) = round.check_refused(user, &rights);
+                    let (narrows, result) = round.check_refused(user, &lost, &rights);
                     if narrows {
                         narrowing = codec::encode(&rights);
                     }
@@ -49,14 +60,10 @@ impl Importer<'_> {
             }
         }
 
-        let readings = row.password_digests.iter().take(MAX_READINGS);
-        let marks = Vec::from_iter(readings.map(|digest| mark(marker, digest, username.as_str())));
-        let LostCredentials { keys, password } = round.trial.revocation(
-            user,
-            row.tells_keys.then_some(&row.public_keys[..]),
-            row.tells_password.then_some(&marks[..]),
-        );
-        if password || !keys.is_empty() || !narrowing.is_empty() {
+        // A held credential stays, and suspends the user. Each round would otherwise try to take it again.
+        let outcome = || round.trial.row_outcome(&round.source, user, RowChange::Refused { lost: &lost, rights: None });
+        if !narrowing.is_empty() || (lost != LostCredentials::default() && outcome().is_due) {
+            let LostCredentials { keys, password } = lost;
             response.revocations.push(v1::ImportRevocation {
                 username: row.username,
                 revision: user.revision,
@@ -92,23 +99,26 @@ pub(super) fn note_waiting_row(
 }
 
 /// Checks the user of a row, as if the row were imported.
-pub(super) fn check_imported(round: &PlannedRound, row: &ImportedUser, merges: bool) -> Option<v1::RevocationCheck> {
-    let user = user_of_source(round, &row.username)?;
-    check_message(round, user, round.check_imported(user, row, merges))
-}
-
-fn user_of_source<'a>(round: &'a PlannedRound, username: &Username) -> Option<&'a User> {
-    let user: &User = round.trial.user(username)?;
-    round.trial.follows_source(&round.source, username).then_some(user)
+pub(super) fn check_imported(
+    round: &PlannedRound,
+    row: &ImportedUser,
+    outcome: &RowOutcome,
+) -> Option<v1::RevocationCheck> {
+    let user = round.trial.user(&row.username)?;
+    if !round.trial.follows_source(&round.source, &row.username) && !round.trial.is_looked_up(&round.source, user) {
+        return None;
+    }
+    check_message(round, user, round.check_imported(user, &row.spec, outcome))
 }
 
 fn check_message(round: &PlannedRound, user: &User, result: Result<(), Unapplied>) -> Option<v1::RevocationCheck> {
     let is_suspended = user.is_suspended();
     match result {
         Ok(()) => {
-            round.trial.suspension(&user.username).map(|_| v1::RevocationCheck { is_suspended, ..Default::default() })
+            let own = round.trial.suspension(&user.username).filter(|row| !row.is_by_directory());
+            own.map(|_| v1::RevocationCheck { is_suspended, ..Default::default() })
         }
-        Err(Unapplied { reason, is_doubt, is_recorded }) => {
+        Err(Unapplied { reason, is_doubt, is_recorded, is_dispute, is_pause }) => {
             let is_closed = user.status == flotilla_model::Status::Disabled;
             Some(v1::RevocationCheck {
                 failure: reason,
@@ -116,6 +126,8 @@ fn check_message(round: &PlannedRound, user: &User, result: Result<(), Unapplied
                 is_recorded,
                 is_suspended,
                 is_closed,
+                is_dispute,
+                is_pause,
                 is_another_user: false,
             })
         }

@@ -225,10 +225,12 @@ fn case_conflicts(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<S
 
 fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
     match step {
-        RunStep::Change { user, revision }
-        | RunStep::ChangeWith { user, revision, .. }
-        | RunStep::Merge { user, revision, .. } => Some((&user.username, *revision)),
+        RunStep::Write(write) => Some((&write.user.username, write.revision)),
+        RunStep::ChangeWith { user, revision, .. } | RunStep::Merge { user, revision, .. } => {
+            Some((&user.username, *revision))
+        }
         RunStep::Disable { username, revision }
+        | RunStep::Vanish { username, revision }
         | RunStep::Revoke { username, revision, .. }
         | RunStep::Narrow { username, revision, .. } => Some((username, *revision)),
         _ => None,
@@ -239,12 +241,16 @@ fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
 /// username and the reason.
 pub(crate) fn stale(state: &State, source: &Name, step: &RunStep) -> Option<(String, String)> {
     let (username, revision) = changed_by(step)?;
+    if state.source(source).is_some_and(|source| state.has_written(source, username)) {
+        return None;
+    }
+
     let why = match step {
         _ if state.user(username).is_none_or(|user| user.revision != revision) => CHANGED.to_owned(),
-        RunStep::Change { user, .. } | RunStep::ChangeWith { user, .. } => {
-            state.preview_import(source, user, WallTime(wall_ms())).err()?.to_string()
+        RunStep::Write(write) => {
+            let row = (&write.user, &write.secrets);
+            state.preview_import(source, row, write.mode, WallTime(wall_ms())).err()?.to_string()
         }
-        RunStep::Merge { user, .. } => state.preview_merge(user, WallTime(wall_ms())).err()?.to_string(),
         _ => return None,
     };
     Some((username.to_string(), why))

@@ -49,7 +49,12 @@ impl Importer<'_> {
     }
 
     /// Converts SFTPGo's `totp_config`. Returns `None` if codes are off, or the user has this enrolment already.
-    pub(super) fn imported_totp(&self, username: &Username, config: &Value) -> Result<Option<NewTotp>, ApiError> {
+    pub(super) fn imported_totp(
+        &self,
+        username: &Username,
+        config: &Value,
+        renews: bool,
+    ) -> Result<Option<NewTotp>, ApiError> {
         if config["enabled"].is_null() || config["enabled"] == false {
             return Ok(None);
         }
@@ -69,7 +74,7 @@ impl Importer<'_> {
         }
         let (state, owner) = (self.service.local_state(), TotpOwner::User(username.clone()));
         let (new, name) = (self.service.new_totp(&owner, secret, protocols)?, owner.secret_name());
-        let Some(enrolled) = state.totp(&owner) else { return Ok(Some(new)) };
+        let Some(enrolled) = state.totp(&owner).filter(|_| !renews) else { return Ok(Some(new)) };
         let stored = state.secret(&name).map(|secret| self.open(&name, secret.sealed.clone())).transpose()?;
         if enrolled.protocols != new.protocols || stored != Some(self.open(&name, new.sealed)?) {
             return Err(refuse("the user has another enrolment here: remove that one first"));

@@ -43,12 +43,13 @@ impl Importer<'_> {
         }
     }
 
-    /// Refuses a row that exempts its user from the hook which checks it here. A merge would take the rights from that
-    /// hook's answers for an admin's edits, and keep them.
+    /// Refuses a row that exempts its user from a hook which has written it. The rights from that hook's answers would
+    /// stay as held fields.
     pub(crate) fn refuse_new_exemption(&self, state: &State, json: &Value) -> Result<(), ApiError> {
         let username = name::username(json["username"].as_str().unwrap_or_default()).ok();
         let Some(user) = username.and_then(|username| state.user(&username)) else { return Ok(()) };
-        if user.rules.checked_by.is_empty() || json["filters"]["checked_by"] != user.rules.checked_by.as_str() {
+        let is_written = !user.rules.checked_by.is_empty() && state.last_answer(user).is_some();
+        if !is_written || json["filters"]["checked_by"] != user.rules.checked_by.as_str() {
             return Ok(());
         }
 

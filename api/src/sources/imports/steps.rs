@@ -1,7 +1,7 @@
 //! Turns the rows of a plan into the steps of a run.
 
 use flotilla_auth::name;
-use flotilla_model::command::{ImportedUser, LostCredentials, MAX_NOTED_ROWS, RunStep, UserSecrets};
+use flotilla_model::command::{ImportedUser, LostCredentials, MAX_NOTED_ROWS, RowMode, RowWrite, RunStep, UserSecrets};
 use flotilla_model::{Name, codec};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
@@ -25,7 +25,7 @@ impl Importer<'_> {
             Step::Stage => {
                 self.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?)
             }
-            Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
+            Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(source, row))).await?,
             Step::Suspend | Step::NoteOverdue | Step::Resume => {
                 rows.into_iter().map(|row| suspension_step(step, row)).collect::<Result<_, _>>()?
             }
@@ -34,17 +34,19 @@ impl Importer<'_> {
             | Step::Report
             | Step::Follow
             | Step::NoteColumns
+            | Step::NoteMapping
             | Step::NoteDirectory
             | Step::NoteDeletedRows
             | Step::OwnUsers
             | Step::ReleaseUsers => Vec::new(),
+            Step::Retire => vec![RunStep::Retire],
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
             Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],
         })
     }
 
-    async fn change(&self, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
+    async fn change(&self, source: &Name, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
         let revision = row.revision;
         if let Some(v1::ImportRevocation { public_keys: keys, password, narrowing, .. }) = row.revocation.clone() {
             let (username, revoked) = (name::username(&row.username)?, LostCredentials { keys, password });
@@ -55,17 +57,30 @@ impl Importer<'_> {
             return Ok(RunStep::Narrow { username, revision, revoked, row });
         }
         if row.user_json.is_empty() {
-            return Ok(RunStep::Disable { username: name::username(&row.username)?, revision });
+            let username = name::username(&row.username)?;
+            return Ok(if row.is_gone {
+                RunStep::Vanish { username, revision }
+            } else {
+                RunStep::Disable { username, revision }
+            });
         }
-        Ok(match self.planned_user(row).await? {
-            (user, secrets) if row.merges => RunStep::Merge { user: user.into(), revision, secrets },
-            (user, secrets) if secrets == *UserSecrets::NONE => RunStep::Change { user: user.into(), revision },
-            (user, secrets) => RunStep::ChangeWith { user: user.into(), revision, secrets },
-        })
+
+        let state = self.service.local_state();
+        let (user, secrets) = self.planned_user(row).await?;
+        Ok(state.row_step(source, RowWrite { user, revision, secrets, mode: mode(row.merges, row.renews) }))
     }
 
     async fn planned_user(&self, row: &v1::PlannedRow) -> Result<(ImportedUser, UserSecrets), ApiError> {
-        self.imported_user(&row.user_json, |_| row.password_mark[..].try_into().ok()).await
+        self.imported_user(&row.user_json, row.renews, |_| row.password_mark[..].try_into().ok()).await
+    }
+}
+
+/// Reads the two flags of a row's verdict.
+pub(super) fn mode(merges: bool, renews: bool) -> RowMode {
+    match (renews, merges) {
+        (true, _) => RowMode::Renews,
+        (false, true) => RowMode::KeepsHeld,
+        (false, false) => RowMode::Overwrites,
     }
 }
 

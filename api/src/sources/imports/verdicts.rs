@@ -1,21 +1,27 @@
 //! Answers `JudgeRows`: what an import would do with each record and each user.
 
-use flotilla_model::command::ImportedUser;
-use flotilla_model::{Name, PasswordDigest, PlannedRound, State, Username, WallTime};
+use std::sync::Arc;
+
+use flotilla_auth::name;
+use flotilla_model::command::{ImportedUser, RowMode};
+use flotilla_model::{Cidr, PasswordDigest, PlannedRound, RecordKey, State, User, UserSpec, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::judge_rows_request::Row;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use serde_json::Value;
 
-use super::input::{bounded, plan_base};
+use super::input::{bounded, mapped_fields, plan_base};
 use super::ownership::edits_of;
 use super::revocations::{check_imported, note_waiting_row};
 use super::settle::settle_ascii;
-use super::{Importer, Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
+use super::{Importer, Verdict, another_user_conflict, verdict};
 use crate::clock::wall_ms;
 use crate::error::ApiError;
 use crate::service::nodes::vault::PasswordMarker;
-use crate::service::records::preview::flaws_of_settings;
+use crate::service::records::preview::{Subject, flaws_of_settings};
+
+const RENEWS: &str = "its name was a vanished row's, so it is a new user and inherits nothing but the files in its home: \
+                      `--same-user NAME` says that it is the same";
 
 impl Importer<'_> {
     pub(crate) async fn verdicts(
@@ -29,31 +35,37 @@ impl Importer<'_> {
             state.assume_owning(&base.source, WallTime(wall_ms()));
         }
 
+        if let Some(mapping) = &request.mapping {
+            state.assume_mapping(&base.source, &mapped_fields(mapping)?, WallTime(wall_ms()));
+        }
+
         let tried_logins = request.tried_logins();
         let mut logins = Vec::new();
         let mut round = PlannedRound::new(state, base.source, WallTime(wall_ms()));
+        round.has_unseen_groups = request.has_unseen_groups;
+
         let tries_members = request.rows.is_empty() && request.credentials.is_empty();
         for record in bounded("records", request.records)? {
-            let group = if tries_members { group_name(&record).map(|name| (name, round.trial.clone())) } else { None };
+            let key = record_key(&record).filter(|_| tries_members);
+            let before = key.as_ref().map(|_| round.trial.clone());
             let mut verdict = self.record_message(&mut round, record, tries_members).await.unwrap_or_else(refused);
 
-            if let Some((name, before)) = group.filter(|_| verdict.kind() == Kind::Change) {
-                let mut notes = self.service.reach_of_planned_group(before, &round.trial, name).await;
-                notes.extend(Some(verdict.reason).filter(|reason| !reason.is_empty()));
-                verdict.reason = notes.join("; ");
+            if let Some((key, before)) = key.zip(before) {
+                verdict.is_disputed = round.disputes.contains_key(&key);
+                self.describe_record_change(before, &round.trial, key, &mut verdict).await;
             }
             response.record_verdicts.push(verdict);
             tokio::task::consume_budget().await;
         }
         for row in bounded("rows", request.rows)? {
-            let verdict = self.row_verdict(&round, &marker, row, request.merges, request.ftp_ascii.as_deref()).await;
+            let verdict = self.row_verdict(&round, &marker, row, request.ftp_ascii.as_deref()).await;
             let (mut verdict, row) = verdict.map_or_else(|error| (refused(error), None), |(one, row)| (one, Some(row)));
             if request.owns_users
                 && matches!(verdict.kind(), Kind::Change | Kind::Unchanged)
                 && let Some(row) = &row
                 && let Some(user) = round.trial.user(&row.username)
             {
-                verdict.edits = Some(edits_of(&round.trial, user, Some(&row.spec)).unwrap_or_default());
+                verdict.edits = Some(edits_of(&round.trial, &round.source, user, Some(&row.spec)).unwrap_or_default());
             }
             if let Some(row) = row.filter(|row| !row.spec.rules.checked_by.is_empty()) {
                 logins.push((response.verdicts.len(), row));
@@ -71,6 +83,30 @@ impl Importer<'_> {
         Ok(response)
     }
 
+    /// Adds a changed record's values and warnings to its verdict.
+    async fn describe_record_change(&self, before: State, trial: &State, key: RecordKey, verdict: &mut v1::RowVerdict) {
+        if verdict.kind() != Kind::Change {
+            return;
+        }
+
+        let mut notes = Vec::new();
+        let subject = match key {
+            RecordKey::Group(name) => {
+                notes = self.service.reach_of_planned_group(before.clone(), trial, name.clone()).await;
+                Subject::Group(name)
+            }
+            RecordKey::Folder(name) => Subject::Folder(name),
+            RecordKey::ListEntry(range) => Subject::ListEntry(range),
+            RecordKey::Role(_) => return,
+        };
+
+        let (changes, warnings) = self.service.planned_record_change(&before, trial, subject).await;
+        notes.extend(warnings.into_iter().filter(|warning| !verdict.reason.contains(warning)));
+        notes.extend(Some(verdict.reason.clone()).filter(|reason| !reason.is_empty()));
+        verdict.reason = notes.join("; ");
+        verdict.changes = changes;
+    }
+
     async fn record_message(
         &self,
         round: &mut PlannedRound,
@@ -85,9 +121,12 @@ impl Importer<'_> {
         if note.is_some() {
             record.json = json.to_string();
         }
-        if let Some((verdict, kept)) = self.group_merge_verdict(round, &record, tries_members).await? {
+        if let Some((verdict, kept)) = self.held_record_verdict(round, &record, tries_members).await? {
             let notes = [Vec::from_iter(kept), self.record_flaws(&round.trial, &record)].concat();
-            return Ok(v1::RowVerdict { merges: true, ..self.verdict_message(verdict, &record.json, false, notes)? });
+            return Ok(v1::RowVerdict {
+                merges: true,
+                ..self.verdict_message(verdict, &record.json, note.is_some(), notes)?
+            });
         }
         let PlannedRound { trial, source, .. } = round;
         let verdict = self.record_verdict(trial, source, &record, tries_members).await?;
@@ -117,16 +156,19 @@ impl Importer<'_> {
         round: &PlannedRound,
         marker: &PasswordMarker,
         mut row: Row,
-        may_merge: bool,
         ftp_ascii: Option<&str>,
     ) -> Result<(v1::RowVerdict, ImportedUser), ApiError> {
         let PlannedRound { trial: state, source, .. } = round;
         let owns_users = state.owns_users(source);
-        let may_merge = may_merge && !owns_users;
 
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
-        let takes_over = may_merge && !row.overwrite && is_taken_over(state, source, &json);
-        if !row.overwrite && !takes_over && !owns_users {
+        let username = name::username(json["username"].as_str().unwrap_or_default()).ok();
+        let stored = username.and_then(|username| state.user(&username));
+        let is_new_row = stored.is_some_and(|user| state.is_new_row(user, row.created_at));
+        let renews = is_new_row && !row.is_same_user;
+        let mode = super::steps::mode(!row.overwrite, renews);
+
+        if mode == RowMode::KeepsHeld && !owns_users {
             self.refuse_new_exemption(state, &json)?;
         }
         let settled = self.settle_user(state, Some(source), &mut json);
@@ -137,44 +179,59 @@ impl Importer<'_> {
         }
         let digest = &row.password_digest;
         let marked = |name: &str| (!digest.is_empty()).then(|| mark(marker, digest, name));
-        let wanted = self.imported_user(&row.user_json, marked).await?;
+        let wanted = self.imported_user(&row.user_json, renews, marked).await?;
         let username = &wanted.0.username;
         if let Some(field) = state.sign_of_another_user(source, &wanted.0, row.created_at) {
             let reason = another_user_conflict(field, owns_users);
             return Ok((v1::RowVerdict { reason, is_another_user: true, ..of(Kind::Conflict) }, wanted.0));
         }
 
-        let is_adopted = is_adopted(state, source, username);
-        let merges = takes_over || may_merge && !row.overwrite && !is_adopted && state.merges_import(source, username);
-        let (verdict, kept) = match merges {
-            true => merge_verdict(state, source, &wanted)?,
-            false => (verdict(state, source, &wanted, row.overwrite)?, None),
-        };
-        let fields = if let Verdict::Change { difference, .. } = &verdict { &difference.fields[..] } else { &[] };
-        let fields_of_others = state.fields_of_others(source, &wanted.0, fields);
+        let (mut verdict, outcome) = verdict(state, source, &wanted, mode)?;
+        if let (Verdict::Create, Some(why)) = (&verdict, round.disputed_record(username, &wanted.0.spec)) {
+            verdict = Verdict::Conflict(why);
+        }
 
-        // The command keeps the stored hash if it fits the row's password. A new hash would end the user's sessions.
-        let is_stored_again = owns_users && fields.iter().any(|field| field == "password");
-        let adopted = if is_adopted || is_stored_again { state.user(username) } else { None };
-        let mut notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
-        notes.extend(note_on_directory(state, username, takes_over).filter(|_| merges));
-        if owns_users && state.setup(username).is_some_and(|setup| setup.needs_password) {
+        let held = outcome.as_ref().map(|outcome| outcome.held.join(", ")).filter(|held| !held.is_empty());
+        let mut notes = Vec::from_iter(held.map(|held| format!("held here: {held}")));
+        notes.extend(renews.then(|| RENEWS.to_owned()));
+        notes.extend(settled.unwrap_or_default());
+        if state.setup(username).is_some_and(|setup| setup.needs_password)
+            && owns_users
+            && state.maps(source, "password")
+        {
             notes.push("a setup demands a new password, which it cannot set: run `user setup NAME --cancel`".into());
         }
         notes.extend(flaws_of_settings(username, &wanted.0.spec, self.service.storage_folders()));
+
+        let mut changes = Vec::new();
+        let own = outcome.as_ref().map_or(&wanted.0.spec, |outcome| &outcome.spec);
         if matches!(verdict, Verdict::Create | Verdict::Change { .. })
-            && let Some(user) = round.planned_user(&wanted.0, merges)
+            && let Some(planned) = round.planned_user(username, own)
         {
-            notes.extend(self.service.reach_of_planned_user(state, user));
+            if let Some(user) = stored {
+                // A suspension is no value of the user, and a new password has no hash yet.
+                let old = UserSpec { status: user.spec().status, ..user.effective() };
+                let new = UserSpec { password_hash: old.password_hash.clone(), ..planned.effective() };
+
+                let (values, warnings) = self.service.planned_user_change(&old, &new);
+                changes = values;
+                notes.extend(warnings);
+            }
+            notes.extend(self.service.reach_of_planned_user(state, planned));
         }
+
+        // The command keeps the stored hash if it fits the row's password. A new hash would end the user's sessions.
+        let may_fit = |user: &&Arc<User>| state.marks(user).has_own_password || state.is_looked_up(source, user);
+        let fitting_hash = stored.filter(may_fit).filter(|_| !renews).and_then(|user| user.password_hash.clone());
+
         let message = v1::RowVerdict {
-            fields_of_others,
-            check: check_imported(round, &wanted.0, merges),
+            check: outcome.filter(|_| !renews).and_then(|outcome| check_imported(round, &wanted.0, &outcome)),
             password_mark: wanted.0.password.map(Vec::from).unwrap_or_default(),
-            adopted_hash: adopted.and_then(|user| user.password_hash.clone()).unwrap_or_default(),
-            merges,
-            takes_over,
-            has_new_created_at: state.row_created_at(username) != row.created_at,
+            adopted_hash: fitting_hash.unwrap_or_default(),
+            merges: mode == RowMode::KeepsHeld,
+            renews,
+            changes,
+            has_new_created_at: renews || state.row_created_at(username) != row.created_at,
             ..self.verdict_message(verdict, &row.user_json, is_rewritten, notes)?
         };
         Ok((message, wanted.0))
@@ -209,37 +266,16 @@ pub(super) fn mark(marker: &PasswordMarker, digest: &[u8], username: &str) -> Pa
     marker(&[digest, username.as_bytes()].concat())
 }
 
-/// Returns whether the row's own directory has created its user.
-fn is_taken_over(state: &State, source: &Name, row: &Value) -> bool {
-    let username = flotilla_auth::name::username(row["username"].as_str().unwrap_or_default());
-    let Some(user) = username.ok().and_then(|username| state.user(&username)) else { return false };
-
-    let checked_by = row["filters"]["checked_by"].as_str().unwrap_or_default();
-    state.may_take_over(source, user) && checked_by == user.rules.checked_by
-}
-
-/// Names a user who has had more access through its directory than its row gives.
-fn note_on_directory(state: &State, username: &Username, takes_over: bool) -> Option<String> {
-    let user = state.user(username)?;
-    let directory = &user.rules.checked_by;
-    if takes_over {
-        let note = format!("directory {directory} has admitted this user without its row: check its history");
-        return (!directory.is_empty()).then_some(note);
-    }
-
-    let lost = Vec::from_iter(state.groups_lost_to_directory(user).iter().map(Name::to_string));
-    let note =
-        format!("a login through directory {directory} had removed the groups {}: check its history", lost.join(", "));
-    (!lost.is_empty()).then_some(note)
-}
-
-fn group_name(record: &v1::ImportRecord) -> Option<Name> {
-    if record.kind != "group" {
-        return None;
-    }
-
+fn record_key(record: &v1::ImportRecord) -> Option<RecordKey> {
     let json: Value = serde_json::from_str(&record.json).ok()?;
-    Name::parse(json["name"].as_str()?).ok()
+    match record.kind.as_str() {
+        "group" => name::record_name(json["name"].as_str()?).ok().map(RecordKey::Group),
+        "folder" => name::record_name(json["name"].as_str()?).ok().map(RecordKey::Folder),
+        "ip_list_entry" => {
+            json["ipornet"].as_str()?.parse().ok().map(|range: Cidr| RecordKey::ListEntry(range.network()))
+        }
+        _ => None,
+    }
 }
 
 fn of(kind: Kind) -> v1::RowVerdict {

@@ -3,7 +3,7 @@
 use axum::http::Method;
 use flotilla_api::access::Verb;
 use flotilla_cluster::Cluster;
-use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, UpdateUser};
+use flotilla_model::command::{AnswerWrite, DirectoryAnswer, DirectoryCommand, IdentifiedAnswer, UpdateUser};
 use flotilla_model::{Command, Retention, Root, Rule, UserPatch, Username};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
@@ -36,7 +36,9 @@ pub fn add_outside_user(server: &Server) {
         spec,
         sealed: None,
     };
-    apply(Command::Directory(DirectoryCommand::Answer(answer.into())));
+    let given = answer.spec.clone();
+    let identified = IdentifiedAnswer { answer, entry: None, cases: Vec::new(), credentials: Default::default() };
+    apply(Command::Directory(DirectoryCommand::Write(AnswerWrite { identified, given, mapped: None }.into())));
     let patch = UserPatch { description: Some(AFTER.into()), ..UserPatch::default() };
     apply(Command::UpdateUser(UpdateUser { username: name(OUTSIDE), expected_revision: None, patch }));
 }

@@ -1,7 +1,7 @@
 //! Applies an import plan in six steps:
 //!
-//! 1. Records: suspend the users who would keep a revoked right. Then make the source the owner of its users, if it is
-//!    to be that, and store the roles, folders, groups and address list entries.
+//! 1. Records: record the mapping, and suspend the users who would keep a revoked right. Then make the source the owner
+//!    of its users, if it is to be that, and store the roles, folders, groups and address list entries.
 //! 2. Stage: create the new users, hidden.
 //! 3. Check: verify that the users to update have not changed since planning.
 //! 4. Show: make all new users visible at once.
@@ -17,6 +17,7 @@ use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::import_source::Phase;
 use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
+use flotilla_sql_import::summary::Written;
 
 use super::link::{RetryingClient, batch};
 use super::{directory, ownership, records, report, undo};
@@ -26,6 +27,7 @@ use crate::progress::ProgressBar;
 
 const NEW: &[Verdict] = &[Verdict::Create];
 const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
+const DISABLED: &[Verdict] = &[Verdict::Disable];
 const WRITTEN: &[Verdict] = &[Verdict::Create, Verdict::Change, Verdict::Disable];
 const SUSPENSIONS: &[Verdict] = &[Verdict::Overdue, Verdict::Suspend, Verdict::Resume];
 /// The maximum number of records in one request. Each takes a log entry of its own.
@@ -75,6 +77,8 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
         // Start no run, so that the previous one can still be undone.
         if follows != 0 {
             let mut last = v1::ImportSource { name: source.clone(), run: follows, ..Default::default() };
+            send_mapping(plan, link, &mut last).await?;
+
             let misfits = if begins_to_own { ownership::begin(plan, link, &mut last).await? } else { Vec::new() };
             if !misfits.is_empty() {
                 return Err(outdated(&misfits, 0));
@@ -89,6 +93,9 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
         }
 
         let changes = match (begins_to_own, follows) {
+            (false, 1..) if plan.summary.written.is_some() => {
+                "nothing but the record of the fields that the source writes"
+            }
             (false, _) => "nothing",
             (true, 0) => "nothing; the source has no users yet, so repeat --owns-users with the next import",
             (true, _) => "no user; the source owns its users",
@@ -104,6 +111,7 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
     // The directory creates no user while the run is open.
     directory::note(plan, link).await?;
     if run.phase() == Phase::Staging {
+        send_mapping(plan, link, &mut run).await?;
         send_suspensions(plan, link, &mut run, Verdict::Suspend, Step::Suspend).await?;
         send_suspensions(plan, link, &mut run, Verdict::Overdue, Step::NoteOverdue).await?;
         stage_and_show(plan, link, &mut run).await?;
@@ -164,9 +172,10 @@ pub(super) async fn finish_open_run(link: &mut RetryingClient, source: &str, pat
 }
 
 async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
-    for step in [Step::OwnUsers, Step::Records, Step::Stage, Step::Check] {
+    for step in [Step::OwnUsers, Step::Change, Step::Records, Step::Stage, Step::Check] {
         let misfits = match step {
             Step::OwnUsers => ownership::begin(plan, link, run).await?,
+            Step::Change => disable_members(plan, link, run).await?,
             Step::Records => send_records(plan, link, run).await?,
             _ => send(plan, link, run, step).await?,
         };
@@ -218,6 +227,38 @@ async fn send(
         bar.count(stage, sent, total, "users");
     }
     Ok(misfits)
+}
+
+/// Disables users before their groups change. They would otherwise have the groups' new rights until the run ends.
+async fn disable_members(
+    plan: &Plan,
+    link: &mut RetryingClient,
+    run: &mut v1::ImportSource,
+) -> Result<Vec<String>, CliError> {
+    let changed_groups = plan.summary.records.get(&Kind::Group).and_then(|counts| counts.get(&Verdict::Change));
+    if !plan.head.disables_first || changed_groups.is_none_or(|count| *count == 0) {
+        return Ok(Vec::new());
+    }
+
+    let users = plan.entries(DISABLED)?.skip(plan.summary.count_records(DISABLED) as usize);
+    let mut rows = users.take(plan.summary.count(DISABLED) as usize).map(|entry| entry.map(planned));
+    let mut misfits = Vec::new();
+    while misfits.is_empty()
+        && let Some(rows) = batch(&mut rows, size)?
+    {
+        misfits = link.advance(run, Step::Change, rows).await?;
+    }
+
+    misfits.truncate(MAX_NAMED_USERS);
+    Ok(misfits)
+}
+
+async fn send_mapping(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
+    let Some(Written { fields, directories }) = plan.summary.written.clone() else { return Ok(()) };
+
+    let mapping = Some(v1::SourceMapping { fields, directories, is_retired: false });
+    link.send(run, v1::AdvanceRunRequest { step: Step::NoteMapping.into(), mapping, ..Default::default() }).await?;
+    Ok(())
 }
 
 /// Sends the users with one of the verdicts in [`SUSPENSIONS`].
@@ -302,10 +343,12 @@ fn size(row: &v1::PlannedRow) -> usize {
 }
 
 fn planned(
-    Entry { username, user, password_mark, revision, merges, revocation, narrowing, .. }: Entry,
+    Entry { username, user, password_mark, revision, merges, renews, is_gone, revocation, narrowing, .. }: Entry,
 ) -> v1::PlannedRow {
     v1::PlannedRow {
         merges,
+        renews,
+        is_gone,
         revocation: revocation.map(|revoked| v1::ImportRevocation {
             public_keys: revoked.keys,
             password: revoked.password,

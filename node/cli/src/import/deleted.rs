@@ -25,6 +25,8 @@ pub(super) struct AtSource {
     names: BTreeMap<String, String>,
     /// The safe ranges, in the cluster's spelling.
     safe: BTreeSet<String>,
+    /// Whether the cluster can remove a range that an admin has edited.
+    removes_edited: bool,
 }
 
 pub(super) struct Deletions {
@@ -33,7 +35,7 @@ pub(super) struct Deletions {
 }
 
 impl AtSource {
-    pub fn of(catalog: &Catalog, mapping: &Mapping) -> AtSource {
+    pub fn of(catalog: &Catalog, mapping: &Mapping, removes_edited: bool) -> AtSource {
         let mut names = BTreeMap::new();
         let mut safe = BTreeSet::new();
         for (key, record) in &catalog.records {
@@ -48,13 +50,13 @@ impl AtSource {
             }
             names.insert(key.to_string(), name);
         }
-        AtSource { complete_kinds: catalog.complete_kinds(mapping), names, safe }
+        AtSource { complete_kinds: catalog.complete_kinds(mapping), names, safe, removes_edited }
     }
 
     /// Compares the source with the records that it has `brought`. `planned` has the verdicts on those that it has.
     pub fn deletions(&self, brought: Vec<Record>, planned: &[Entry], missing: MissingPolicy) -> Deletions {
         let present = BTreeSet::from_iter(self.names.values());
-        let usable = planned.iter().filter(|entry| entry.verdict != Verdict::Refused);
+        let usable = planned.iter().filter(|entry| !matches!(entry.verdict, Verdict::Refused | Verdict::Conflict));
         let usable = BTreeSet::from_iter(usable.filter_map(|entry| self.names.get(&entry.username)));
 
         let mut entries = Vec::new();
@@ -64,7 +66,7 @@ impl AtSource {
             let is_complete = self.complete_kinds.iter().any(|kind| kind.word() == record.kind);
             // A block that is refused cannot replace the safe range, but still revokes it.
             if record.is_safe && !self.safe.contains(&name) && !usable.contains(&name) {
-                entries.push(safe_range(name, &record, is_complete, missing));
+                entries.push(safe_range(name, &record, is_complete, missing, self.removes_edited));
             } else if is_complete && !present.contains(&name) {
                 staying.push(name);
             }
@@ -73,11 +75,11 @@ impl AtSource {
     }
 }
 
-fn safe_range(name: String, record: &Record, is_complete: bool, missing: MissingPolicy) -> Entry {
+fn safe_range(name: String, record: &Record, is_complete: bool, missing: MissingPolicy, removes_edited: bool) -> Entry {
     let (verdict, reason) = if !is_complete {
         (Verdict::Conflict, "it stays safe here, and may be deleted at the source, whose address lists were not read")
-    } else if record.edited_by_hand {
-        (Verdict::Conflict, "no longer safe at the source, but it was edited here, so it stays safe")
+    } else if record.edited_by_hand && !removes_edited {
+        (Verdict::Conflict, "no longer safe at the source, but it was edited here, so it stays until the upgrade's end")
     } else if missing == MissingPolicy::Keep {
         (Verdict::Conflict, "no longer safe at the source, but it stays safe because of --missing keep")
     } else {

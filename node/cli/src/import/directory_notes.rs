@@ -13,8 +13,9 @@ pub(super) struct DirectoryNotes {
     pub tried_logins: Logins,
     has_given_up: bool,
     locked_out: UserList,
-    moved: UserList,
-    shared_groups: BTreeSet<String>,
+    named: BTreeSet<String>,
+    /// Those of them that write values to their own users.
+    writing: BTreeSet<String>,
 }
 
 impl DirectoryNotes {
@@ -26,10 +27,8 @@ impl DirectoryNotes {
         for username in &answer.locked_out {
             self.locked_out.add(username);
         }
-        for username in &answer.moved {
-            self.moved.add(username);
-        }
-        self.shared_groups.extend(answer.shared_groups.iter().cloned());
+        self.named.extend(answer.directories.iter().cloned());
+        self.writing.extend(answer.writing_directories.iter().cloned());
 
         // Each further batch would wait for the server again, and so would the round's revocations.
         if answer.untried_logins > 0 {
@@ -38,26 +37,20 @@ impl DirectoryNotes {
         }
     }
 
-    pub fn finish(self, source: &str, summary: &mut Summary) {
+    /// Returns the directories that the rows name.
+    pub fn finish(self, summary: &mut Summary) -> Vec<String> {
         if !self.locked_out.is_empty() {
             summary.warn(format!("their directory will keep these users out: {}", self.locked_out));
         }
         if self.has_given_up {
             summary.warn("LDAP is down or slow, so the plan may not name all users that it will keep out".into());
         }
-        if !self.moved.is_empty() {
-            summary.warn(format!("a directory's group has replaced the imported home of {}", self.moved));
+        for name in &self.writing {
+            summary.notes.push(format!(
+                "directory {name} only checks the credentials of these users: it gives them no group, key or limit, and \
+                 creates no user until `import unfollow`"
+            ));
         }
-        if !self.shared_groups.is_empty() {
-            summary.warn(shared_groups_note(source, &self.shared_groups));
-        }
+        Vec::from_iter(self.named)
     }
-}
-
-pub(super) fn shared_groups_note(source: &str, groups: &BTreeSet<String>) -> String {
-    let groups = Vec::from_iter(groups.iter().map(String::as_str)).join(", ");
-    format!(
-        "LDAP maps these groups, but can never remove them from the users who have them from the import: {groups}. \
-         After the last round, see `flotilla import unfollow {source} --groups-to-directory`"
-    )
 }

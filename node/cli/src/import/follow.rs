@@ -54,11 +54,6 @@ async fn one_round(
                 skipped.push(format!("{label}: {}: {}", row.username, row.reason));
             }
         }
-        if let Some(directory) =
-            plan.summary.directory.as_ref().filter(|one| one.has_waiting_rows && !one.name.is_empty())
-        {
-            skipped.push(format!("directory {} creates no user while a row has none", directory.name));
-        }
         skipped.extend(plan.summary.warnings.iter().map(|warning| format!("note: {warning}")));
         skipped.extend(notes(plan)?);
         anyhow::Ok(())

@@ -67,8 +67,8 @@ impl RetryingClient {
         }
     }
 
-    /// Visits the enabled users of the source that `request` names.
-    pub async fn each_enabled(
+    /// Visits the users that `request` asks for.
+    pub async fn each_user(
         &mut self,
         mut request: v1::ListImportedRequest,
         mut visit: impl FnMut(v1::list_imported_response::Imported) -> anyhow::Result<()>,
@@ -79,6 +79,23 @@ impl RetryingClient {
             request.page_token = page.next_page_token;
             if request.page_token.is_empty() {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Returns the held fields of the users of the source that `request` names.
+    pub async fn edits(
+        &mut self,
+        mut request: v1::ListImportedRequest,
+    ) -> Result<Vec<v1::list_imported_response::Edits>, CliError> {
+        request.edits = true;
+        let mut edits = Vec::new();
+        loop {
+            let page = self.call(async |mut node| node.list_imported(request.clone()).await).await?;
+            edits.extend(page.edits);
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
+                return Ok(edits);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Plans to disable previously imported users that the import source no longer lists. Their number is limited, so that
 //! importing an empty or wrong table does not disable everyone.
 
+use flotilla_proto::admin::v1;
 use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::survey::RowIndex;
 
@@ -21,6 +22,11 @@ pub(super) struct Tally {
 }
 
 impl Tally {
+    /// Returns whether the operator has set the limit.
+    pub fn is_explicit(&self) -> bool {
+        self.at_most.is_some()
+    }
+
     /// Returns whether the limit leaves room to suspend this many users.
     pub fn allows(&self, suspended: u64) -> bool {
         let going = self.going + suspended;
@@ -36,17 +42,22 @@ pub(super) async fn plan(
     mut add: impl FnMut(Entry) -> anyhow::Result<()>,
 ) -> Result<Tally, CliError> {
     let (mut all, mut going) = (0u64, revocations.in_doubt);
-    link.each_enabled(revocations.request_for_enabled(), |user| {
-        all += 1;
+    let records_loss = revocations.has_field_writers;
+    let request = v1::ListImportedRequest { with_closed: records_loss, ..revocations.request_for_enabled() };
+    link.each_user(request, |user| {
+        all += u64::from(!user.is_closed);
 
         // Without a row, nothing could drop the edits of an owned user. It would keep what they grant.
         let has_lasting_edits = revocations.begins_to_own && user.edited_by_hand;
         if seen.has(&user.username) || (options.missing == MissingPolicy::Keep && !has_lasting_edits) {
             return Ok(());
         }
-        going += 1;
+
+        // The loss of a closed user's row is recorded too, because a later row may take the name.
+        going += u64::from(!user.is_closed);
         add(Entry {
             revision: user.revision,
+            is_gone: records_loss,
             ..Entry::new(None, user.username, Verdict::Disable, "no longer at the source".into())
         })
     })

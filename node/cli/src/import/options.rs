@@ -163,7 +163,7 @@ pub struct PlanOptions {
     /// Follows the source until stopped, with this pause between runs, such as 10s or 5m. Skips refused rows.
     #[arg(long, value_name = "TIME", value_parser = pause, requires = "apply", help_heading = RUN)]
     pub every: Option<Duration>,
-    /// Lets only this source change its users, until `import unfollow`. Admins can still disable them.
+    /// Lets only this source change the fields that it maps, until `import unfollow`. Admins can still disable its users.
     #[arg(long, help_heading = RUN)]
     pub owns_users: bool,
     /// Agrees that --owns-users drops the edits that its plan lists.
@@ -178,10 +178,10 @@ pub struct PlanOptions {
     /// How many users may be disabled as missing, or suspended. Default: 100 or a tenth, whichever is more, and never all.
     #[arg(long, value_name = "USERS", help_heading = RUN)]
     pub disable_at_most: Option<u64>,
-    /// Overwrites manual changes to this user, group:NAME or folder:NAME with the source's data. * selects all.
+    /// Gives the source's values to the held fields of this user, group:NAME or folder:NAME. * selects all.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     overwrite: Vec<String>,
-    /// Treats this user's row as the same person, although its created_at has changed. * selects all.
+    /// Treats this user's row as the same person, although it had vanished or has another created_at. * selects all.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     same_user: Vec<String>,
 }

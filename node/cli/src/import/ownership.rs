@@ -25,17 +25,14 @@ pub(super) struct DroppedEdits {
 }
 
 impl DroppedEdits {
-    pub async fn fetch(link: &mut RetryingClient, source: &str) -> Result<DroppedEdits, CliError> {
-        let mut request = v1::ListImportedRequest { source: source.into(), edits: true, ..Default::default() };
-        let mut all = DroppedEdits::default();
-        loop {
-            let page = link.call(async |mut node| node.list_imported(request.clone()).await).await?;
-            all.waiting.extend(page.edits.into_iter().map(|edits| (edits.username.clone(), edits)));
-            request.page_token = page.next_page_token;
-            if request.page_token.is_empty() {
-                return Ok(all);
-            }
-        }
+    pub async fn fetch(
+        link: &mut RetryingClient,
+        source: &str,
+        mapping: Option<v1::SourceMapping>,
+    ) -> Result<DroppedEdits, CliError> {
+        let all = link.edits(v1::ListImportedRequest { source: source.into(), mapping, ..Default::default() }).await?;
+        let waiting = all.into_iter().map(|edits| (edits.username.clone(), edits)).collect();
+        Ok(DroppedEdits { waiting, counts: EditCounts::default() })
     }
 
     /// Forgets the edits that the operator has carried into a user's row.
@@ -142,7 +139,7 @@ pub(super) async fn begin(
 ) -> Result<Vec<String>, CliError> {
     let Some(ownership) = plan.head.ownership else { return Ok(Vec::new()) };
 
-    // After `unfollow`, the plan's rows would replace their users, and enable those whom an admin has disabled.
+    // After `unfollow`, the plan's rows would leave the fields that admins have edited since, and it does not say so.
     if !ownership.is_new {
         return Ok(if run.owns_users { Vec::new() } else { vec!["the source no longer owns them".into()] });
     }

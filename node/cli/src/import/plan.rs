@@ -27,6 +27,7 @@ use super::revocations::Revocations;
 use super::secrets::MasterKey;
 use super::spot_checks::SpotChecks;
 use super::verdicts::{CheckedRow, fetch_verdicts, user_of};
+use super::written_fields::WrittenFields;
 use crate::failure::CliError;
 use crate::progress::ProgressBar;
 
@@ -62,13 +63,12 @@ impl Job<'_> {
 
         let ownership = self.ownership(&prepared, scope);
         let begins_to_own = ownership.is_some_and(|ownership| ownership.is_new);
-        let mut edits = if begins_to_own { DroppedEdits::fetch(link, name).await? } else { DroppedEdits::default() };
         let mut directories = DirectoryNotes::new(self.tried_logins(scope));
 
-        let base = prepared.base.unwrap_or_default();
+        let base = prepared.base.clone().unwrap_or_default();
         let mut bar = ProgressBar::new(format!("plan of {name}"));
-        let earlier = prepared.source_columns;
-        let (survey, mut layout) = self.read(prepared.default_parent, &earlier, scope, &mut bar).await?;
+        let earlier = prepared.source_columns.clone();
+        let (survey, mut layout) = self.read(prepared.default_parent.clone(), &earlier, scope, &mut bar).await?;
         // The bar would share its line with the question.
         drop(bar);
         let mut column_hold = None;
@@ -81,17 +81,30 @@ impl Job<'_> {
         let (seen, rows) = survey.finish(&mut layout, &prepared.login_hooks)?;
 
         let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
+        let has_field_writers = prepared.has_field_writers;
+        let written = WrittenFields::new(&prepared, &mapping, scope);
+        if options.apply {
+            written.check_unchanged()?;
+        }
+
+        let mut edits = DroppedEdits::default();
+        if begins_to_own {
+            edits = DroppedEdits::fetch(link, name, written.message()).await?;
+        }
+
         // Flotilla's own dump has each user's ASCII mode.
         let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
         let mut hold = layout.hold.take().or(column_hold.clone());
         let mut revocations = Revocations::new(&base, &mapping, options, prepared.log_index);
         revocations.begins_to_own = begins_to_own;
+        revocations.has_field_writers = has_field_writers;
+        revocations.written = written.message();
         let has_lost_column = !layout.lost_columns.is_empty();
         let columns = columns::to_record(&layout);
         let columns = (columns != earlier).then_some(columns);
         let (mut file, mut summary) =
-            (self.create_file(&base, columns, ownership, scope)?, Summary::of(layout, seen.rows));
-        let at_source = AtSource::of(&catalog, &mapping);
+            (self.create_file(&base, columns, ownership, scope, has_field_writers)?, Summary::of(layout, seen.rows));
+        let at_source = AtSource::of(&catalog, &mapping, has_field_writers);
         let records = PlannedRecords::plan(link, &base, catalog, &master_key, options).await?;
         records.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
         let deleted = at_source.deletions(link.records(name).await?, &records.entries, options.missing);
@@ -117,9 +130,11 @@ impl Job<'_> {
                 records: records.take_needed(&mut needed),
                 ftp_ascii: ftp_ascii.clone(),
                 owns_users: begins_to_own,
+                mapping: written.message(),
+                has_unseen_groups: has_field_writers && records.has_unseen_groups,
                 ..Default::default()
             };
-            let mut checked = fetch_verdicts(link, request, rows, options, &mut directories).await?;
+            let mut checked = fetch_verdicts(link, request, rows, options, &mut directories, has_field_writers).await?;
             for checked in &mut checked {
                 checked.count(&mut summary);
                 edits.compare(checked);
@@ -154,12 +169,6 @@ impl Job<'_> {
         }
 
         let has_too_many_deleted = summary.count(&[Verdict::Skipped]) > DeletedRows::MAX_NAMES as u64;
-        if has_too_many_deleted {
-            let most = DeletedRows::MAX_NAMES;
-            summary.notes.push(format!(
-                    "more than {most} rows are skipped, so a directory of this source creates no user: purge the deleted rows"
-                ));
-        }
 
         // A plan of only revocations leaves all new users out.
         let has_waiting_rows = revocations.has_waiting_rows
@@ -175,7 +184,8 @@ impl Job<'_> {
         for entry in edits.finish(&mut summary) {
             file.add(&entry, &mut summary)?;
         }
-        directories.finish(name, &mut summary);
+        let named = directories.finish(&mut summary);
+        written.finish(named, &mut summary);
         trials.finish(link, &mut summary).await?;
         Ok(file.finish(&summary)?)
     }
@@ -224,10 +234,20 @@ impl Job<'_> {
         source_columns: Option<columns::Columns>,
         ownership: Option<Ownership>,
         scope: Scope,
+        disables_first: bool,
     ) -> anyhow::Result<Writer> {
         let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
         let skip_refused = self.options.skip_refused;
-        let head = PlanHeader { source, cluster_id, follows, sealed_key, skip_refused, source_columns, ownership };
+        let head = PlanHeader {
+            source,
+            cluster_id,
+            follows,
+            sealed_key,
+            skip_refused,
+            source_columns,
+            ownership,
+            disables_first,
+        };
         Writer::create(&self.path_of(scope), &head)
     }
 }

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use super::link::{RetryingClient, batch};
 use super::options::PlanOptions;
 use super::secrets::MasterKey;
-use super::verdicts::{user_of, with_advice};
+use super::verdicts::{change_lines, user_of, with_advice};
 use crate::failure::CliError;
 
 /// What a record counts for in a batch beyond its JSON. It keeps a request below a node's limit on records.
@@ -24,6 +24,8 @@ const CHANGED_GROUP_BYTES: usize = 96 << 10;
 pub(super) struct PlannedRecords {
     /// The positions of the first changed groups. A user may be a member here although its row does not say so.
     changed_groups: BTreeSet<usize>,
+    /// Whether further groups change.
+    pub has_unseen_groups: bool,
     /// The records that the plan writes, and the refused folders and groups, in order.
     pending: Vec<v1::ImportRecord>,
     /// For each pending record, its position and those of the pending records that it refers to.
@@ -139,7 +141,13 @@ impl PlannedRecords {
             }
             NodeVerdict::Conflict => self.reject(candidate.key, Verdict::Conflict, judged.reason),
             NodeVerdict::Unchanged => {
-                self.entries.push(entry(&candidate.key, Verdict::Unchanged, reason(&judged, candidate.note)))
+                let Candidate { key, needs, note, message } = candidate;
+                self.entries.push(entry(&key, Verdict::Unchanged, reason(&judged, note)));
+
+                // A node suspends the users of a disputed record only if it gets that record with their rows.
+                if judged.is_disputed {
+                    self.add_pending(key, &needs, message, true);
+                }
             }
             NodeVerdict::Create => self.accept(candidate, Verdict::Create, judged)?,
             NodeVerdict::Change => self.accept(candidate, Verdict::Change, judged)?,
@@ -173,6 +181,7 @@ impl PlannedRecords {
         self.entries.push(Entry {
             revision: judged.revision,
             merges: judged.merges,
+            changes: change_lines(&judged.changes),
             has_notes,
             depth_in_home: Some(message.depth_in_home),
             user: Some(RawValue::from_string(json)?),
@@ -191,6 +200,8 @@ impl PlannedRecords {
             let bytes: usize = self.changed_groups.union(&positions).map(|at| size(&self.pending[*at])).sum();
             if bytes <= CHANGED_GROUP_BYTES {
                 self.changed_groups.extend(&positions);
+            } else {
+                self.has_unseen_groups = true;
             }
         }
         self.positions.insert(key, Vec::from_iter(positions));

@@ -5,7 +5,7 @@ use std::io::{BufWriter, ErrorKind, Write};
 use std::path::Path;
 
 use anyhow::Result;
-use flotilla_api::human::value::cell;
+use flotilla_api::human::value::{cell, sanitize};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::import_source::Phase;
 use flotilla_sql_import::plan::{Entry, Plan, Verdict};
@@ -50,7 +50,9 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     if (shown.len() as u64) < total {
         end += &format!("every row: flotilla import show {}\n", path.display());
     }
-    let parts = [columns(summary), users(summary), passwords(summary), homes(summary), unless_empty(ROW, shown), end];
+    let values = shown.iter().map(changed_values).collect();
+    let parts =
+        [columns(summary), users(summary), passwords(summary), homes(summary), unless_empty(ROW, shown), values, end];
     let text = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("\n");
     let mut value = serde_json::to_value(summary)?;
     value["source"] = json!(plan.head.source);
@@ -99,7 +101,18 @@ fn most_urgent(plan: &Plan) -> Result<Vec<Value>> {
 }
 
 fn row(entry: &Entry) -> Value {
-    json!({"row": entry.row, "username": entry.username, "verdict": entry.verdict, "reason": entry.reason})
+    let mut row =
+        json!({"row": entry.row, "username": entry.username, "verdict": entry.verdict, "reason": entry.reason});
+    if !entry.changes.is_empty() {
+        row["changes"] = json!(entry.changes);
+    }
+    row
+}
+
+/// Returns a line for each changed value of a row.
+fn changed_values(row: &Value) -> String {
+    let changes = row["changes"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    changes.map(|change| format!("  {}: {}\n", cell("", &row["username"]), sanitize(change))).collect()
 }
 
 fn unless_empty(columns: &[&str], rows: Vec<Value>) -> String {
@@ -176,7 +189,7 @@ fn print_rows(plan: &Plan, verdicts: &[Verdict], format: Format) -> Result<()> {
     for (place, entry) in plan.entries(verdicts)?.enumerate() {
         let row = row(&entry?);
         let text = match format {
-            Format::Table => line(&|column| cell(column, &row[column])),
+            Format::Table => line(&|column| cell(column, &row[column])) + &changed_values(&row),
             Format::Json => row.to_string(),
             Format::Yaml => yaml::text(&json!([row])),
         };

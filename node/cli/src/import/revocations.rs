@@ -58,6 +58,10 @@ pub(super) struct Revocations<'a> {
     pub directory: String,
     /// Whether the plan makes the source the owner of its users.
     pub begins_to_own: bool,
+    /// Whether the cluster records mappings and vanished rows.
+    pub has_field_writers: bool,
+    /// The fields that the source is to write.
+    pub written: Option<v1::SourceMapping>,
     /// Whether a row that is not imported has no user.
     pub has_waiting_rows: bool,
     /// The revisions of the users that the directory has created for such rows.
@@ -77,6 +81,8 @@ impl<'a> Revocations<'a> {
             in_doubt: 0,
             directory: mapping.directory().into(),
             begins_to_own: false,
+            has_field_writers: false,
+            written: None,
             has_waiting_rows: false,
             created_by_directory: BTreeMap::new(),
         }
@@ -160,6 +166,8 @@ impl<'a> Revocations<'a> {
                 records: records.take_needed(&mut needed),
                 directory: self.directory_of_rows().into(),
                 owns_users: self.begins_to_own,
+                mapping: self.written.clone(),
+                has_unseen_groups: self.has_field_writers && records.has_unseen_groups,
                 ..Default::default()
             };
             let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
@@ -227,6 +235,7 @@ impl<'a> Revocations<'a> {
             source: self.base.source.clone(),
             added_by_index: self.log_index,
             owns_users: self.begins_to_own,
+            mapping: self.written.clone(),
             ..Default::default()
         }
     }
@@ -235,7 +244,7 @@ impl<'a> Revocations<'a> {
         if self.enabled.is_none() {
             let request = self.request_for_enabled();
             let enabled = self.enabled.insert(HashMap::new());
-            link.each_enabled(request, |user| {
+            link.each_user(request, |user| {
                 enabled.insert(user.username, user.revision);
                 Ok(())
             })

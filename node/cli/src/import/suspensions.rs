@@ -28,17 +28,23 @@ impl Suspensions {
     }
 
     pub fn into_entries(self, tally: &Tally, scope: Scope) -> Vec<Entry> {
-        let new = self.0.values().filter(|check| !check.failure.is_empty() && !check.is_closed).count();
-        let is_within_bound = tally.allows(new as u64);
+        // The default bound is for a broken table. A held field or a changed group suspends only those whom it concerns.
+        let is_bounded = |check: &v1::RevocationCheck| !check.is_pause && (!check.is_dispute || tally.is_explicit());
+        let new = self.0.values().filter(|check| !check.failure.is_empty() && !check.is_closed && is_bounded(check));
+        let is_within_bound = tally.allows(new.count() as u64);
 
         let mut entries = Vec::new();
         for (username, check) in self.0 {
-            let v1::RevocationCheck { failure, is_doubt, is_recorded, is_suspended, is_closed, .. } = check;
+            let may_suspend = check.is_closed || is_within_bound || !is_bounded(&check);
+            let v1::RevocationCheck { failure, is_doubt, is_recorded, is_suspended, is_pause, .. } = check;
+            if (failure.is_empty() || is_pause) && scope == Scope::Everything {
+                entries.push(Entry::new(None, username.clone(), Verdict::Resume, "it keeps no revoked right".into()));
+            }
             if failure.is_empty() {
-                if scope == Scope::Everything {
-                    entries.push(Entry::new(None, username, Verdict::Resume, "it keeps no revoked right".into()));
-                }
-            } else if is_closed || is_within_bound {
+                continue;
+            }
+
+            if may_suspend {
                 let entry = Entry::new(None, username, Verdict::Suspend, failure);
                 entries.push(Entry { writes_nothing: is_suspended && is_recorded, ..entry });
             } else {

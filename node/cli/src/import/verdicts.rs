@@ -30,6 +30,7 @@ pub(super) async fn fetch_verdicts(
     rows: Vec<Row>,
     options: &PlanOptions,
     directories: &mut DirectoryNotes,
+    has_field_writers: bool,
 ) -> Result<Vec<CheckedRow>, CliError> {
     let to_request = |row: &Row| {
         let user = user_of(row)?;
@@ -39,6 +40,7 @@ pub(super) async fn fetch_verdicts(
             password_digest,
             overwrite: options.overwrites(&row.username),
             created_at: options.date_to_compare(&row.username, user.created_at),
+            is_same_user: has_field_writers && options.is_same_user(&row.username),
         })
     };
     let request = v1::JudgeRowsRequest {
@@ -65,7 +67,7 @@ impl CheckedRow {
     }
 
     fn has_new_password(&self) -> bool {
-        self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
+        self.1.kind() == Kind::Create || self.1.renews || self.1.fields.iter().any(|field| field == "password")
     }
 
     /// Returns whether the user may get new places, or new rights in them.
@@ -80,9 +82,9 @@ impl CheckedRow {
     /// `status` is exempt, because a user who reappears in the source is re-enabled even if there is no status column.
     /// [`flotilla_sql_import::columns`] finds the loss of such a column.
     pub fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
-        let is_of_row = |field: &String| !self.1.fields_of_others.contains(field);
-        let is_lost = |field: &&String| *field != "status" && is_of_row(field) && !mapping.covers(field);
-        let is_replaced = options.overwrites(&self.0.username) || self.1.takes_over;
+        let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
+        let drops_edits = self.1.edits.as_ref().is_some_and(|edits| !edits.fields.is_empty());
+        let is_replaced = options.overwrites(&self.0.username) || self.1.renews || drops_edits;
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !is_replaced) else {
             return Ok(());
         };
@@ -96,7 +98,7 @@ impl CheckedRow {
 
     /// Leaves the row out if it would create a user. Returns whether it would.
     pub fn hold_new_user(&mut self) -> bool {
-        let is_new = self.1.kind() == Kind::Create;
+        let is_new = self.1.kind() == Kind::Create || (self.1.kind() == Kind::Change && self.1.renews);
         if is_new {
             self.0.outcome = Outcome::Skipped("it is new, and waits".into());
         }
@@ -112,7 +114,7 @@ impl CheckedRow {
         let is_safe = |field: &String| ["password", "public_keys", "expiration_date"].contains(&field.as_str());
         let enables = fields.iter().any(|field| field == "status") && !is_disabled;
         let is_restriction = |field: &String| !["password", "public_keys", "status"].contains(&field.as_str());
-        let may_widen = enables || (has_lost_column && fields.iter().any(is_restriction));
+        let may_widen = enables || self.1.renews || (has_lost_column && fields.iter().any(is_restriction));
         let revokes = (self.1.cuts || fields.iter().all(is_safe)) && !may_widen;
         if self.1.kind() == Kind::Change && !(revokes && self.check_columns(mapping, options).is_ok()) {
             self.0.refuse("it waits for a round that succeeds".into());
@@ -145,7 +147,8 @@ impl CheckedRow {
     }
 
     pub async fn entry(self) -> anyhow::Result<Entry> {
-        let has_new_password = self.has_new_password();
+        // A node learns from the stored hash in a row that a held password is the row's.
+        let needs_hash = self.has_new_password() || !self.1.adopted_hash.is_empty();
         let dated = user_of(&self.0).filter(|_| self.1.has_new_created_at);
         let created_at = dated.map(|user| user.created_at.unwrap_or_default());
         let CheckedRow(Row { number, username, mut outcome, .. }, node_verdict) = self;
@@ -167,9 +170,9 @@ impl CheckedRow {
             (Outcome::User(user), Kind::Change) => (user, Verdict::Change),
         };
         if let Some(Password::Clear(text)) =
-            user.password.take_if(|password| has_new_password && matches!(password, Password::Clear(_)))
+            user.password.take_if(|password| needs_hash && matches!(password, Password::Clear(_)))
         {
-            // A new hash of the same password would end the sessions of a user who came by a lookup.
+            // A new hash of the same password would end the user's sessions.
             let stored = node_verdict.adopted_hash;
             let hash = move || match flotilla_auth::verify_password(&stored, text.as_bytes()) {
                 Ok(true) => Ok(stored),
@@ -191,11 +194,17 @@ impl CheckedRow {
             password_mark: node_verdict.password_mark,
             user: Some(json),
             merges: node_verdict.merges,
+            renews: node_verdict.renews,
+            changes: change_lines(&node_verdict.changes),
             created_at,
             has_notes,
             ..entry(verdict, reason)
         })
     }
+}
+
+pub(super) fn change_lines(changes: &[v1::ValueChange]) -> Vec<String> {
+    changes.iter().map(|change| crate::preview::change_line(change).trim_start().to_owned()).collect()
 }
 
 /// Appends a command-line hint to a node's reason for refusing a row. `reason` has the form `field: explanation`.

@@ -79,6 +79,9 @@ fn record(user: &v1::User, values: &v1::User) -> Value {
     if !user.owner.is_empty() {
         value["owned_by_import"] = json!(user.owner);
     }
+    if !user.held_fields.is_empty() {
+        value["held_fields"] = json!(user.held_fields);
+    }
     if !user.disabled_by.is_empty() {
         value["disabled_by"] = json!(user.disabled_by);
     }

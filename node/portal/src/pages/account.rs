@@ -21,7 +21,8 @@ const SCOPES: [(&str, &str); 3] =
 type Proof = (Secret, Option<Secret>);
 
 fn may_change(call: &Call, user: &User, right: PortalRight) -> bool {
-    let has_own_credentials = user.rules.checked_by.is_empty() && call.core().state().owner_of(user).is_none();
+    let field = if right == PortalRight::Keys { "public_keys" } else { "password" };
+    let has_own_credentials = user.rules.checked_by.is_empty() && !call.core().state().owns_field(user, field);
     // Each change needs the present password, which a user who only signs on does not have.
     let has_password = user.password_hash.is_some() || !user.rules.checked_by.is_empty();
     has_password && user.rules.portal_allows(right) && (right == PortalRight::Codes || has_own_credentials)

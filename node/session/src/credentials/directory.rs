@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use flotilla_auth::Verifier;
 use flotilla_cluster::report::HookFailure;
 use flotilla_cluster::{Clock, SystemClock};
-use flotilla_model::{Name, State, User, UserSpec, Username};
+use flotilla_model::{State, User, UserSpec, Username};
 use flotilla_vfs::Storage;
 use parking_lot::Mutex;
 
@@ -41,9 +41,9 @@ pub trait Directory: Send + Sync {
     fn creates_users(&self) -> bool {
         true
     }
-    /// Returns the groups that the directory gives to some of its users, and not to others.
-    fn mapped_groups(&self) -> &[Name] {
-        &[]
+    /// Returns the fields that the directory writes to its own users. `None` stands for all fields.
+    fn written_fields(&self) -> Option<&[&'static str]> {
+        Some(&[])
     }
     fn recheck_policy(&self) -> RecheckPolicy {
         RecheckPolicy::default()
@@ -84,8 +84,6 @@ pub struct Finding {
     pub is_unknown: bool,
     /// Whether the directory has given no answer at all.
     pub is_outage: bool,
-    /// Says that the directory's primary group is not the user's, if that is so.
-    pub demotion: Option<String>,
     /// What the directory has said, and what was doubtful or left out. Each is a sentence.
     pub notes: Vec<String>,
     /// The error is the reason why no login can be decided.

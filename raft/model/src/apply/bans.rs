@@ -73,6 +73,7 @@ fn put(scope: &mut Scope<'_>, range: Cidr, expected: Option<WriteCondition>, spe
     match before {
         Some(before) if before.spec == *spec => return Ok(CommandOutput::Revision(before.revision)),
         Some(before) => {
+            super::import::before_record_change(scope, &crate::RecordKey::ListEntry(range), false);
             scope.put(Ban { created_at: before.created_at, ..row });
             scope.event(EventKind::RecordUpdated { kind: KIND, name, changes });
         }
@@ -90,6 +91,7 @@ fn put(scope: &mut Scope<'_>, range: Cidr, expected: Option<WriteCondition>, spe
 fn delete(scope: &mut Scope<'_>, range: Cidr, expected: WriteCondition) -> Reply {
     let key = BanKey::Listed(range);
     check(range, scope.get::<Ban>(&key).as_deref(), expected)?;
+    super::import::before_record_change(scope, &crate::RecordKey::ListEntry(range), true);
     let fields = scope.remove::<Ban>(&key).map(|row| row.spec.fields());
     let changes = scope.changes(fields.as_ref(), None);
     scope.event(EventKind::RecordDeleted { kind: KIND, name: range.to_string(), changes });

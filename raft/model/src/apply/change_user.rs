@@ -69,6 +69,13 @@ pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Rep
         return Ok(answer(scope, before, BTreeSet::new()));
     }
     super::import::before_edit(scope, before);
+    if spec.password_hash != was.password_hash {
+        super::import::mark_edit(scope, before, |marks| marks.has_own_password = true);
+    }
+    if spec.rules.checked_by != was.rules.checked_by {
+        // Naming a directory hands the user to it.
+        scope.beside_budget(|scope| scope.remove::<crate::CheckedOnly>(username));
+    }
     tenancy::record(scope, Change { writer, username, before: Some(before), spec: &spec, merged: &merged, now });
     let changes = scope.changes(Some(&was.fields()), Some(&spec.fields()));
     let (merged, lockout) = with_suspension(scope.state, username, merged, None);

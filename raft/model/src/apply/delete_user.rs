@@ -29,6 +29,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     scope.beside_budget(|scope| {
         scope.remove::<crate::Closure>(&username);
         scope.remove::<crate::DirectoryShare>(&username);
+        scope.remove::<crate::CheckedOnly>(&username);
     });
     scope.remove::<crate::RecentDownloads>(&username);
     root::record_former_home(scope, &user);

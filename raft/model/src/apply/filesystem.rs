@@ -12,7 +12,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &W
     if !matches!(change, UserChange::Create(_))
         && let Some(user) = scope.state.user(change.username())
     {
-        scope.state.check_not_owned(user, "filesystem")?;
+        scope.state.check_field_not_owned(user, "home_dir", "filesystem")?;
     }
 
     let done = match change {
@@ -25,6 +25,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &W
     // Raise the revision even if nothing else changed, so that conditional updates notice the new secret.
     let user = change_user::expect(scope, change.username(), None)?;
     super::import::before_edit(scope, &user);
+    super::import::mark_edit(scope, &user, |marks| marks.has_own_store = true);
     scope.put(User { revision, updated_at: scope.wall.0, ..User::clone(&user) });
     scope.put(SealedSecret { name: name.clone(), sealed: sealed.clone(), revision });
     scope.event(EventKind::SecretChanged { name });

@@ -7,50 +7,50 @@
 //! Each user's `Origin` retains the previous record, so an undo needs no file. It also holds a keyed digest of the
 //! imported password, so that a later import does not mistake an upgraded hash for a password change.
 
-mod answers;
-mod change;
-mod edits;
 mod groups;
-mod handover;
+mod held;
+mod held_records;
 mod identity;
 mod lifted;
-mod memberships;
-mod merge;
-mod narrower;
+mod mapping;
 mod owned_rows;
 mod ownership;
-mod placement;
 mod preview;
 mod record;
 mod rights;
 mod round;
-mod secret;
+mod row_outcome;
+pub(super) mod secret;
 mod stage;
 mod suspension;
 mod takeover;
 mod undo;
 mod undo_records;
 mod waiting;
+mod write;
 
 use std::collections::BTreeMap;
 
-pub(super) use self::edits::before_edit;
 pub(super) use self::groups::before_group_change;
-pub use self::handover::Handover;
+pub(super) use self::held::{before_edit, has_key, mark_edit, may_outlast_credential};
+pub(super) use self::held_records::before_record_change;
 pub(super) use self::identity::forget_row;
-pub use self::merge::MergePreview;
-pub(super) use self::merge::has_key;
+pub(super) use self::lifted::leave_out_new_mounts;
 pub use self::owned_rows::DroppedEdits;
 pub(super) use self::ownership::{edit_owned, forget_answers, take_over};
 pub use self::preview::Difference;
+pub(super) use self::rights::lists::{Range, revoke_granted};
+pub(super) use self::rights::{Rights, retained};
 pub(super) use self::round::narrowed;
 pub use self::round::{PlannedRound, Unapplied};
+pub use self::row_outcome::{RowChange, RowOutcome};
 pub(super) use self::secret::forget_saved_secrets;
-pub(super) use self::suspension::user_enabled;
-use super::{Scope, put_secret, validate};
+pub(super) use self::suspension::{end_suspension, user_disabled, user_enabled};
+pub(super) use self::write::{disable_created, revoking, taken_over};
+use super::{Scope, before_level_17, put_secret, validate};
 use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};
 use crate::event::{EventKind, RunTransition};
-use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS, SINGLE_OWNERS};
+use crate::level::{FIELD_WRITERS, IMPORT_REVOCATIONS, MERGES_IMPORTS, SINGLE_OWNERS};
 use crate::{
     CommandOutput, FollowedSource, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply, RunCounts, SealedSecret,
     Source, SourceColumns,
@@ -107,6 +107,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     scope.beside_budget(|scope| scope.remove::<crate::SourceDirectory>(&name));
     scope.beside_budget(|scope| scope.remove::<crate::DeletedRows>(&name));
     scope.beside_budget(|scope| scope.remove::<crate::OwningSource>(&name));
+    scope.beside_budget(|scope| scope.remove::<crate::SourceMapping>(&name));
     Ok(())
 }
 
@@ -119,6 +120,10 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     }
     if command.step.changes_owner() && scope.state.feature_level() < SINGLE_OWNERS {
         return Err(validate::invalid("step", format_args!("it needs feature level {SINGLE_OWNERS}")));
+    }
+    let has_field_writers = scope.state.has_field_writers();
+    if command.step.needs_field_writers() && !has_field_writers {
+        return Err(validate::invalid("step", format_args!("it needs feature level {FIELD_WRITERS}")));
     }
     let overtaken = || ImportRefusal::Overtaken { name: command.source.clone() };
     let is_meant = |row: &Source| {
@@ -142,7 +147,9 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             waiting::note_deleted(scope, source.name, directory, names)
         }
         (_, RunStep::OwnUsers(owns)) => Ok(ownership::set(scope, &source, *owns)),
-        (_, RunStep::HandOverGroups { username, groups }) => handover::apply(scope, &source.name, username, groups),
+        (_, RunStep::NoteMapping { fields, directories }) => mapping::note(scope, source.name, fields, directories),
+        (_, RunStep::Retire) => Ok(mapping::retire(scope, &source.name)),
+        (_, step @ RunStep::HandOverGroups { .. }) => before_level_17::advance(scope, source, step),
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
         (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),
         (Phase::Staging, RunStep::Stage(users)) => {
@@ -152,6 +159,9 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             stage::users(scope, source, users.iter().map(|(user, secrets)| (user, secrets)))
         }
         (Phase::Staging, RunStep::Record { record, revision }) => record::import(scope, &source, record, *revision),
+        (Phase::Staging, RunStep::FollowRecord { record, revision }) => {
+            held_records::follow(scope, &source, record, *revision)
+        }
         (Phase::Staging, RunStep::RemoveListEntry { range, revision }) => {
             record::remove_list_entry(scope, &source, *range, *revision)
         }
@@ -161,32 +171,28 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         (Phase::Staging, RunStep::Suspend { username, reason, locks_out }) => {
             Ok(suspension::suspend(scope, &source.name, username, reason, *locks_out))
         }
+        // These may precede the records, so that a group gets wider only after its member is shut out.
+        (Phase::Staging | Phase::Changing, RunStep::Disable { username, revision }) if has_field_writers => {
+            write::disable(scope, source, username, *revision, false)
+        }
+        (Phase::Staging | Phase::Changing, RunStep::Vanish { username, revision }) => {
+            write::disable(scope, source, username, *revision, true)
+        }
         (Phase::Staging, RunStep::Show) if row.counts.created == row.to_create => {
             let counts = RunCounts { hidden: 0, ..row.counts };
             store_and_report(scope, Source { phase: Phase::Changing, counts, ..source }, RunTransition::Shown)
         }
         (Phase::Staging, _) => Err(ImportRefusal::NotShown { staged: row.counts.created, of: row.to_create }.into()),
-        (Phase::Changing, RunStep::Change { user, revision }) => edits::revoking(scope, &user.username, |scope| {
-            change::user(scope, source, user, *revision, UserSecrets::NONE)
-        }),
-        (Phase::Changing, RunStep::ChangeWith { user, revision, secrets }) => {
-            edits::revoking(scope, &user.username, |scope| change::user(scope, source, user, *revision, secrets))
+        (Phase::Changing, RunStep::Write(row)) => write::row(scope, source, row),
+        (Phase::Changing, RunStep::Revoke { username, revision, revoked }) if has_field_writers => {
+            write::revoke(scope, source, username, *revision, revoked, None)
         }
-        (Phase::Changing, RunStep::Disable { username, revision }) => {
-            let done = change::disable(scope, source, username, *revision)?;
-            suspension::user_disabled(scope, &row, username);
-            Ok(done)
+        (Phase::Changing, RunStep::Narrow { username, revision, revoked, row }) if has_field_writers => {
+            write::revoke(scope, source, username, *revision, revoked, Some(row))
         }
-        (Phase::Changing, RunStep::Merge { user, revision, secrets }) => {
-            edits::revoking(scope, &user.username, |scope| edits::merge(scope, source, user, *revision, secrets))
-        }
-        (Phase::Changing, RunStep::Revoke { username, revision, revoked }) => {
-            change::revoke(scope, source, username, *revision, revoked, None)
-        }
-        (Phase::Changing, RunStep::Narrow { username, revision, revoked, row }) => {
-            edits::revoking(scope, username, |scope| {
-                change::revoke(scope, source, username, *revision, revoked, Some(row.as_ref()))
-            })
+        (Phase::Changing, step @ (RunStep::Change { .. } | RunStep::ChangeWith { .. } | RunStep::Merge { .. }))
+        | (Phase::Changing, step @ (RunStep::Disable { .. } | RunStep::Revoke { .. } | RunStep::Narrow { .. })) => {
+            before_level_17::advance(scope, source, step)
         }
         (Phase::Changing, RunStep::Resume { username }) => Ok(suspension::resume(scope, &source.name, username)),
         (Phase::Changing, RunStep::Finish) => {
@@ -194,6 +200,7 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         }
         (Phase::Changing, RunStep::Record { .. } | RunStep::Stage(_) | RunStep::StageWith(_) | RunStep::Show)
         | (Phase::Changing, RunStep::ChangeGroup { .. } | RunStep::Suspend { .. } | RunStep::RemoveListEntry { .. })
+        | (Phase::Changing, RunStep::FollowRecord { .. })
         | (Phase::Done, _) => Ok(CommandOutput::Nothing),
     }
 }

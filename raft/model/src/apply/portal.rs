@@ -215,7 +215,8 @@ fn change_credential(scope: &mut Scope<'_>, user: &User, new: &OwnCredential) ->
         OwnCredential::Totp(new) => return require(user, PortalRight::Codes).and_then(|()| enrol(scope, user, new)),
     };
     require(user, right)?;
-    scope.state.check_not_owned(user, "portal")?;
+    let field = if right == PortalRight::Keys { "public_keys" } else { "password" };
+    scope.state.check_field_not_owned(user, field, "portal")?;
     if !user.rules.checked_by.is_empty() {
         return Err(validate::invalid("portal", "a directory holds this user's password and keys"));
     }

@@ -1,9 +1,10 @@
 //! Replaces all of a user's caller-supplied fields. The user keeps its identity, and sessions that were already
 //! terminated stay terminated.
 
+use super::tenancy::Writer;
 use super::{Scope, change_user};
-use crate::Reply;
 use crate::command::ReplaceUser;
+use crate::{Reply, Status};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &ReplaceUser) -> Reply {
     let before = change_user::expect(scope, &command.username, command.expected_revision)?;
@@ -15,5 +16,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &ReplaceUser) -> Reply {
     if scope.state.owner_of(&before).is_some() {
         return super::import::edit_owned(scope, &before, spec, Some(command.spec.status));
     }
-    change_user::apply(scope, &before, spec)
+
+    let done = change_user::apply(scope, &before, spec)?;
+    if command.spec.status == Status::Disabled && scope.writer != Writer::Directory {
+        super::status::disabled_by_replacement(scope, &before);
+    }
+    Ok(done)
 }

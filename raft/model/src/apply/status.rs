@@ -36,15 +36,26 @@ pub(super) fn disabled_on_purpose(scope: &mut Scope<'_>, user: &User, patch: &Us
         return before_level_15::keep_disabled(scope, user, patch);
     }
 
-    // A PUT sends back all that a GET has shown, so its status may only be a repeat.
     if sets_every_field(patch, user) {
-        return;
+        return disabled_by_replacement(scope, user);
     }
+    add_writer(scope, user);
+}
 
+/// Records a PUT with the status "disabled". It sends back all that a GET has shown, so that status may only be a
+/// repeat. It counts if an import or a directory is the only party so far, which could otherwise open the account.
+pub(super) fn disabled_by_replacement(scope: &mut Scope<'_>, user: &User) {
+    let closed = scope.state.closed_by(user);
+    if scope.state.has_field_writers() && closed.status() == Status::Disabled && !closed.has_admin_or_tenant() {
+        add_writer(scope, user);
+    }
+}
+
+fn add_writer(scope: &mut Scope<'_>, user: &User) {
     let closed = scope.state.closed_by(user).after(party(scope.writer), Status::Disabled);
     set(scope, &user.username, closed);
 
-    // A round replaces a user without edits as a whole.
+    // The user's status is no longer only the row's.
     import::before_edit(scope, user);
 }
 

@@ -3,14 +3,18 @@
 use super::{Scope, change_user};
 use crate::Reply;
 use crate::command::UpdateUser;
-use crate::{Status, UserPatch};
+use crate::{Status, User, UserPatch};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     let before = change_user::expect(scope, &command.username, command.expected_revision)?;
     let mut spec = before.spec();
     command.patch.clone().apply(&mut spec);
     if scope.state.owner_of(&before).is_some() {
-        return super::import::edit_owned(scope, &before, spec, command.patch.status);
+        let done = super::import::edit_owned(scope, &before, spec, command.patch.status)?;
+        if scope.state.has_field_writers() {
+            confirm(scope, &before, command);
+        }
+        return Ok(done);
     }
 
     let done = change_user::apply(scope, &before, spec)?;
@@ -20,7 +24,12 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     if command.patch == (UserPatch { status: Some(Status::Enabled), ..UserPatch::default() }) {
         super::import::user_enabled(scope, &command.username);
     }
-    super::tenancy::confirm_home(scope, command);
-    super::tenancy::confirm_entries(scope, &before, &command.patch);
+    confirm(scope, &before, command);
     Ok(done)
+}
+
+/// Takes the values that an operator's patch repeats as that operator's, and no longer as a tenant's.
+fn confirm(scope: &mut Scope<'_>, before: &User, command: &UpdateUser) {
+    super::tenancy::confirm_home(scope, command);
+    super::tenancy::confirm_entries(scope, before, &command.patch);
 }

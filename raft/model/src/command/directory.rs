@@ -18,6 +18,30 @@ pub enum DirectoryCommand {
     NoteGroups(Username, Vec<MemberOf>),
     /// Links a user whose credential the directory has only checked. Unlike `Link`, it replaces no link.
     Checked(DirectoryLink),
+    /// From feature level `FIELD_WRITERS` on, it replaces `Answer`, `Identified` and `Mapped`.
+    Write(Box<AnswerWrite>),
+    /// Suspends a user, because its directory has changed a held field or revoked what such a field may keep.
+    Dispute {
+        username: Username,
+        expected_revision: LogIndex,
+        reason: String,
+        /// The directory's values, which a [`DirectoryCommand::Release`] gives to the held fields.
+        answer: Option<Box<UserSpec>>,
+    },
+    /// Hands these fields back to the user's directory. `None` stands for all fields. It replaces `Reset`.
+    Release {
+        username: Username,
+        fields: Option<Vec<String>>,
+    },
+}
+
+/// An answer that the proposer has compared with the user. Its `spec` has the values that the user gets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AnswerWrite {
+    pub identified: IdentifiedAnswer,
+    /// What counts as the directory's values from now on.
+    pub given: UserSpec,
+    pub mapped: Option<MappedGroups>,
 }
 
 /// Ends a directory's say over the groups and keys that it gave to a user.

@@ -134,6 +134,45 @@ pub enum RunStep {
         username: Username,
         groups: Vec<Name>,
     },
+    /// Writes a row to an existing user. From feature level `FIELD_WRITERS` on, it replaces `Change`, `ChangeWith` and
+    /// `Merge`.
+    Write(Box<RowWrite>),
+    /// Like [`RunStep::Disable`], and records that the user's row has vanished.
+    Vanish {
+        username: Username,
+        revision: LogIndex,
+    },
+    /// Like [`RunStep::Record`], for an edited folder or list entry. The held fields keep their values.
+    FollowRecord {
+        record: ImportedRecord,
+        revision: LogIndex,
+    },
+    /// Records the source's [`crate::SourceMapping`]. It may follow the end of the run in effect.
+    NoteMapping {
+        fields: BTreeSet<String>,
+        directories: BTreeSet<String>,
+    },
+    /// Records that no further round is expected. It belongs to no run.
+    Retire,
+}
+
+/// A row for an existing user, who must still be at `revision`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowWrite {
+    pub user: ImportedUser,
+    pub revision: LogIndex,
+    pub secrets: UserSecrets,
+    pub mode: RowMode,
+}
+
+/// What a row does to the values that others have written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RowMode {
+    KeepsHeld,
+    /// It replaces the held fields. The fields that the source does not map stay.
+    Overwrites,
+    /// It is the row of a new user, who inherits nothing from the stored one.
+    Renews,
 }
 
 /// A group as its source has it.
@@ -141,7 +180,7 @@ pub enum RunStep {
 pub struct GroupChange {
     pub name: Name,
     pub group: GroupSpec,
-    /// Whether the record is refused. Otherwise the stored group also takes the changes to its unedited fields.
+    /// Whether the record is refused. Otherwise the stored group also takes the changes to the fields that are not held.
     pub only_revokes: bool,
 }
 
@@ -160,11 +199,16 @@ impl RunStep {
 
     /// Returns whether the step changes who decides about a user, which needs feature level `SINGLE_OWNERS`.
     pub(crate) fn changes_owner(&self) -> bool {
-        matches!(self, RunStep::OwnUsers(_) | RunStep::HandOverGroups { .. })
+        matches!(self, RunStep::OwnUsers(_) | RunStep::HandOverGroups { .. } | RunStep::Retire)
+    }
+
+    pub(crate) fn needs_field_writers(&self) -> bool {
+        use RunStep::{FollowRecord, NoteMapping, Retire, Vanish, Write};
+        matches!(self, Write(_) | Vanish { .. } | FollowRecord { .. } | NoteMapping { .. } | Retire)
     }
 
     pub(crate) fn is_note(&self) -> bool {
-        matches!(self, RunStep::NoteRows(_) | RunStep::NoteColumns(_))
+        matches!(self, RunStep::NoteRows(_) | RunStep::NoteColumns(_) | RunStep::NoteMapping { .. })
     }
 
     pub(crate) fn needs_merges(&self) -> bool {

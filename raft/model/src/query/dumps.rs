@@ -65,6 +65,10 @@ impl State {
             source_directories: _,
             deleted_rows: _,
             owning_sources: _,
+            user_marks: _,
+            source_mappings: _,
+            given_records: _,
+            checked_only: _,
             // A dump has its groups. The rest belongs to `directory_users`.
             directory_shares: _,
             // `NEVER_DUMPED` names these.

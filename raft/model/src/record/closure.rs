@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::level::SEPARATE_SOURCES;
 use crate::{State, Status, User, Username};
 
 /// A source of a user's values.
@@ -85,13 +84,8 @@ impl State {
 
     /// Returns whether a round must disable the user if its row is closed or gone.
     pub fn is_open_for_import(&self, user: &User) -> bool {
-        let closed = self.closed_by(user);
-        if self.feature_level() < SEPARATE_SOURCES {
-            return closed.status() == Status::Enabled;
-        }
-
-        // A tenant or a directory could open the account before the next round. An admin may, unless it is owned.
-        !closed.has(Party::Import) && (!closed.has(Party::Admin) || self.owner_of(user).is_some())
+        // Another party's closure does not count, because that party could open the account before the next round.
+        !self.closed_by(user).has(Party::Import)
     }
 
     /// Earlier levels stored no [`Closure`]. Their sources' last values say "enabled" if an admin has disabled the user.

@@ -37,6 +37,27 @@ macro_rules! rules {
             }
         }
 
+        impl crate::ByField for Rules {
+            fn field_names() -> Vec<&'static str> {
+                vec![$($name),+]
+            }
+
+            fn differing(&self, other: &Self) -> Vec<&'static str> {
+                let mut fields = Vec::new();
+                $(if self.$field != other.$field {
+                    fields.push($name);
+                })+
+                fields
+            }
+
+            fn copy_field(&mut self, field: &str, from: &Self) {
+                match field {
+                    $($name => self.extend([Rule::$variant(from.$field.clone())]),)+
+                    _ => {}
+                }
+            }
+        }
+
         impl RuleValues {
             pub fn set(&mut self, rule: Rule) {
                 match rule {

@@ -63,7 +63,7 @@ impl State {
             (user.filters.denied_protocols.iter().any(|name| name == HTTP), "the protocol HTTP is denied to the user"),
             (denies_password, "the login method password is denied to the user"),
             (needs_password && is_in_directory, "a directory holds this user's password"),
-            (needs_password && self.owner_of(user).is_some(), "an import owns this user's password"),
+            (needs_password && self.owns_field(user, "password"), "an import owns this user's password"),
             (needs_password && lacks(PortalRight::Password), "the user lacks the right password in the portal"),
             (needs_codes && is_enrolled, "the user has a secret already: remove that first"),
             (needs_codes && lacks(PortalRight::Codes), "the user lacks the right codes in the portal"),

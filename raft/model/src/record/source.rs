@@ -116,6 +116,44 @@ pub struct ImportedValues {
     pub given: UserSpec,
 }
 
+/// What [`ImportedValues`] cannot show about an imported user.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Marks {
+    /// Whether an admin or the user has set the password.
+    pub has_own_password: bool,
+    /// Whether an admin has set the keys of the user's store.
+    pub has_own_store: bool,
+    /// Whether the row has taken a credential away while another one was held.
+    pub has_lost_credential: bool,
+    /// Whether the row has vanished, so that the next row of this name may be another person's.
+    pub is_gone: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UserMarks {
+    pub username: Username,
+    pub marks: Marks,
+}
+
+/// The fields that a source writes. A source without this record writes all fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceMapping {
+    pub source: Name,
+    /// The names that [`crate::ByField`] gives to a user's fields.
+    pub fields: BTreeSet<String>,
+    /// The directories that the rows name in `checked_by`.
+    pub directories: BTreeSet<String>,
+    /// The log index of the source's first record of this kind. Older users come from an earlier feature level.
+    pub since: LogIndex,
+    pub is_retired: bool,
+}
+
+/// What its source last said about an imported folder or list entry that an admin has edited.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GivenRecord {
+    pub given: crate::ImportedRecord,
+}
+
 /// What its source last said about an imported group. It counts only after an admin has edited the group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportedGroup {
@@ -123,7 +161,7 @@ pub struct ImportedGroup {
     pub given: GroupSpec,
 }
 
-/// An imported user who may have a right that its source has taken away.
+/// A user whom its import or its directory keeps out, because the user may have a right that this source has taken away.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspension {
     pub username: Username,
@@ -138,7 +176,21 @@ pub struct Suspension {
 
 impl Suspension {
     const MAX_REASON_BYTES: usize = 500;
-    const LOCKOUT_START: &str = "suspended by the import from";
+    const LOCKOUT_START: &str = "suspended by";
+    /// How the reason begins if `source` is a directory.
+    pub(crate) const BY_DIRECTORY: &str = "the directory ";
+
+    /// How the reason ends if an admin must choose between a held field and the source.
+    pub(crate) const CHOICE: &str = "or keep the user as it is with `user take-over NAME`";
+
+    /// Returns whether only held fields keep the user out.
+    pub(crate) fn is_dispute(&self) -> bool {
+        self.reason.ends_with(Self::CHOICE)
+    }
+
+    pub fn is_by_directory(&self) -> bool {
+        self.reason.starts_with(Self::BY_DIRECTORY)
+    }
 
     pub(crate) fn shortened(reason: &str) -> String {
         reason[..reason.floor_char_boundary(Self::MAX_REASON_BYTES)].to_owned()
@@ -146,7 +198,8 @@ impl Suspension {
 
     /// Returns the text of the user's lockout.
     pub(crate) fn lockout(&self) -> Option<String> {
-        self.locks_out.then(|| format!("{} {}: {}", Self::LOCKOUT_START, self.source, self.reason))
+        let import = if self.is_by_directory() { String::new() } else { format!("the import from {}: ", self.source) };
+        self.locks_out.then(|| format!("{} {import}{}", Self::LOCKOUT_START, self.reason))
     }
 }
 
@@ -165,7 +218,7 @@ pub struct FollowedSource {
     pub due_at: u64,
 }
 
-/// A source whose users nobody else may change (protocol rule 19.12).
+/// A source whose mapped fields nobody else may change (protocol rule 19.12).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwningSource {
     pub source: Name,
@@ -269,6 +322,8 @@ pub enum ImportState {
     TakenOver(Box<UndoRecord>),
     /// The user was edited, and the value is what its source had last said. This too occurs only in an [`UndoRecord`].
     EditedFrom(Box<UserSpec>),
+    /// Like `EditedFrom`, from feature level `FIELD_WRITERS` on.
+    MarkedFrom(Box<UserSpec>, Marks),
 }
 
 impl ImportState {
@@ -276,7 +331,9 @@ impl ImportState {
     pub fn conflict(&self, noun: &str) -> Option<String> {
         match self {
             ImportState::Free | ImportState::InStep | ImportState::TakenOver(_) => None,
-            ImportState::EditedByHand | ImportState::EditedFrom(_) => Some("edited here since the last import".into()),
+            ImportState::EditedByHand | ImportState::EditedFrom(_) | ImportState::MarkedFrom(..) => {
+                Some("edited here since the last import".into())
+            }
             ImportState::DeletedByHand => Some("deleted here since the last import".into()),
             ImportState::MadeByHand => Some(format!("a {noun} of this name was made here")),
             ImportState::OfSource(other) => Some(format!("a {noun} of this name comes from the source {other}")),

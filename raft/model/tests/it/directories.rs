@@ -14,6 +14,12 @@ fn answer(world: &mut World, directory: &str, change: impl FnOnce(&mut UserSpec)
     world.run(Command::Directory(DirectoryCommand::Answer(Box::new(answer))))
 }
 
+fn before_field_writers() -> World {
+    let mut world = World::new(1);
+    world.run(Command::RaiseFeatureLevel(level::SINGLE_OWNERS)).unwrap();
+    world
+}
+
 fn edit(world: &mut World, patch: UserPatch) {
     world.run(Command::UpdateUser(UpdateUser { username: name("ann"), expected_revision: None, patch })).unwrap();
 }
@@ -24,7 +30,7 @@ fn ann(world: &World) -> &User {
 
 #[test]
 fn an_edit_holds_until_a_reset_even_if_the_directory_once_agrees() {
-    let mut world = World::current(1);
+    let mut world = before_field_writers();
     answer(&mut world, "corp", |spec| spec.max_sessions = 9).unwrap();
     assert_eq!(world.state.given_by(ann(&world)), Some("corp"));
     let rules = vec![Rule::RequireFtpTls(true)];
@@ -33,7 +39,7 @@ fn an_edit_holds_until_a_reset_even_if_the_directory_once_agrees() {
         answer(&mut world, "corp", |spec| (spec.max_sessions, spec.uid) = (number, number)).unwrap();
         assert_eq!((ann(&world).max_sessions, ann(&world).uid), (2, number));
     }
-    assert_eq!(world.state.edited_fields(ann(&world)), ["max_sessions", "ftp_security"]);
+    assert_eq!(world.state.held_from_directory(ann(&world), None), ["max_sessions", "ftp_security"]);
     assert_eq!(world.state.given_by(ann(&world)), None);
     world.run(Command::Directory(DirectoryCommand::Reset(name("ann")))).unwrap();
     answer(&mut world, "corp", |spec| spec.max_sessions = 7).unwrap();
@@ -44,12 +50,12 @@ fn an_edit_holds_until_a_reset_even_if_the_directory_once_agrees() {
 fn a_right_that_the_directory_revokes_leaves_an_edited_list_until_an_admin_grants_it() {
     let rights = |names: &str| Vec::from_iter(names.split(' ').map(String::from));
     let grant = |names: &str| UserPatch { rules: vec![Rule::Portal(rights(names))], ..UserPatch::default() };
-    let mut world = World::current(1);
+    let mut world = before_field_writers();
     answer(&mut world, "corp", |spec| spec.rules.portal = rights("files links")).unwrap();
     edit(&mut world, grant("codes files links"));
 
     // A partial answer repeats the admin's value, which must not become the directory's.
-    let repeated = world.state.without_repeated_edits(ann(&world), ann(&world).spec());
+    let repeated = world.state.follow_answer(ann(&world), &ann(&world).spec(), None).given;
     answer(&mut world, "corp", |spec| *spec = repeated).unwrap();
     answer(&mut world, "corp", |spec| spec.rules.portal = rights("files")).unwrap();
     assert_eq!(ann(&world).rules.portal, rights("codes files"));
@@ -61,7 +67,7 @@ fn a_right_that_the_directory_revokes_leaves_an_edited_list_until_an_admin_grant
 
 #[test]
 fn a_user_who_is_handed_over_stays_disabled_and_belongs_to_no_other_directory() {
-    let mut world = World::current(1);
+    let mut world = before_field_writers();
     let spec = UserSpec { status: Status::Disabled, uid: 5, ..spec("homes/ann") };
     world.run(Command::CreateUser(CreateUser { username: name("ann"), spec })).unwrap();
     let taken = Err(Refusal::UserExists { username: name("ann") });
@@ -74,7 +80,7 @@ fn a_user_who_is_handed_over_stays_disabled_and_belongs_to_no_other_directory() 
 
 #[test]
 fn an_admins_disabling_holds_even_if_the_directory_was_first() {
-    let mut world = World::current(1);
+    let mut world = before_field_writers();
     answer(&mut world, "corp", |spec| spec.status = Status::Disabled).unwrap();
     edit(&mut world, UserPatch { status: Some(Status::Disabled), ..UserPatch::default() });
     answer(&mut world, "corp", |_| ()).unwrap();
@@ -107,7 +113,7 @@ fn delete_ann(world: &mut World) {
 
 #[test]
 fn neither_a_spelling_nor_a_new_name_of_an_entry_makes_a_second_user() {
-    let (mut world, taken) = (World::current(1), Err(Refusal::UserExists { username: name("ann") }));
+    let (mut world, taken) = (before_field_writers(), Err(Refusal::UserExists { username: name("ann") }));
     answer(&mut world, "corp", |_| ()).unwrap();
     assert_eq!(log_in(&mut world, "aNn", ""), taken);
     log_in(&mut world, "ann", "1").unwrap();
@@ -119,7 +125,7 @@ fn neither_a_spelling_nor_a_new_name_of_an_entry_makes_a_second_user() {
 
 #[test]
 fn a_name_stays_with_its_entry_until_an_admin_gives_it_away() {
-    let (mut world, taken) = (World::current(1), Err(Refusal::UserExists { username: name("ann") }));
+    let (mut world, taken) = (before_field_writers(), Err(Refusal::UserExists { username: name("ann") }));
     log_in(&mut world, "ann", "1").unwrap();
     assert_eq!([log_in(&mut world, "ann", "2"), log_in(&mut world, "ann", "")], [taken.clone(), taken.clone()]);
     assert!(link(&mut world, "bob", "1").is_err(), "the entry is a living user");
@@ -136,7 +142,7 @@ fn a_name_stays_with_its_entry_until_an_admin_gives_it_away() {
 
 #[test]
 fn a_key_that_a_hook_accepted_counts_without_changing_the_user() {
-    let mut world = World::current(1);
+    let mut world = before_field_writers();
     log_in(&mut world, "ann", "").unwrap();
     let (before, events) = (ann(&world).clone(), world.state.last_event_number());
     let keys = vec![KeyFingerprint::of_blob(b"unlisted")];
@@ -152,7 +158,7 @@ fn a_key_that_a_hook_accepted_counts_without_changing_the_user() {
 #[test]
 fn a_key_that_the_directory_revokes_leaves_a_list_that_an_admin_has_edited() {
     let [theirs, added] = ["ssh-ed25519 AAAA theirs", "ssh-ed25519 BBBB added"].map(String::from);
-    let mut world = World::current(1);
+    let mut world = before_field_writers();
     answer(&mut world, "corp", |spec| spec.public_keys = vec![theirs.clone()]).unwrap();
     edit(&mut world, UserPatch { public_keys: Some(vec![theirs, added.clone()]), ..UserPatch::default() });
     answer(&mut world, "corp", |spec| spec.public_keys.clear()).unwrap();

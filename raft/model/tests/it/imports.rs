@@ -1,6 +1,7 @@
 //! Tests that imported users appear atomically, steps are idempotent, and an undo restores the former users.
 
 mod edits;
+mod held;
 mod memory;
 mod owners;
 mod records;
@@ -62,11 +63,18 @@ impl World {
         self.step(RunStep::Show).unwrap();
         for user in changed {
             let revision = self.state.user(&user.username).unwrap().revision;
-            let change = RunStep::Change { user: Box::new(user), revision };
+            let write = RowWrite { user, revision, secrets: UserSecrets::NONE.clone(), mode: RowMode::Overwrites };
+            let change = self.state.row_step(&kept("old"), write);
             self.step(change.clone()).unwrap();
             assert_eq!(self.step(change), Ok(CommandOutput::Nothing));
         }
         self.step(RunStep::Finish).unwrap();
+    }
+
+    fn difference(&self, row: &ImportedUser) -> Difference {
+        let preview =
+            self.state.preview_import(&kept("old"), (row, UserSecrets::NONE), RowMode::KeepsHeld, WallTime(0));
+        preview.unwrap().unwrap().1
     }
 
     fn undo(&mut self, all: bool) {
@@ -135,15 +143,15 @@ fn an_upgraded_password_is_no_change_to_sessions_revisions_or_the_next_run() {
     world.upgrade("ann", OLD_HASH, "$argon2id$second");
     let password_hash = Some("$argon2id$first".to_owned());
     assert_eq!(**world.state.user(&name("ann")).unwrap(), User { password_hash: password_hash.clone(), ..before });
-    assert_eq!(world.state.preview_import(&kept("old"), &user("ann"), WallTime(0)), Ok(Difference::default()));
+    assert_eq!(world.difference(&user("ann")), Difference::default());
     let mut described = user("ann");
     described.spec.description = "new".into();
     world.import(&[], vec![described]);
     world.undo(false);
     assert_eq!((world.cut(session), &world.specs()[0].1.password_hash), (None, &password_hash));
-    let other =
-        world.state.preview_import(&kept("old"), &ImportedUser { password: Some([2; 16]), ..user("ann") }, WallTime(0));
-    assert_eq!(other, Ok(Difference { fields: vec!["password".into()], cuts: true }));
+    let mut other = ImportedUser { password: Some([2; 16]), ..user("ann") };
+    other.spec.password_hash = Some("$1$other".into());
+    assert_eq!(world.difference(&other), Difference { fields: vec!["password".into()], cuts: true });
 }
 
 #[test]

@@ -249,3 +249,12 @@ pub fn new_node(number: u8) -> NewNode {
         sftp_address: String::new(),
     }
 }
+
+/// Returns the command for a hook's answer that no held field stands against.
+pub fn answer_write(answer: flotilla_model::command::DirectoryAnswer) -> Command {
+    use flotilla_model::command::{AnswerWrite, DirectoryCommand, IdentifiedAnswer};
+
+    let given = answer.spec.clone();
+    let identified = IdentifiedAnswer { answer, entry: None, cases: Vec::new(), credentials: Default::default() };
+    Command::Directory(DirectoryCommand::Write(AnswerWrite { identified, given, mapped: None }.into()))
+}

@@ -21,7 +21,7 @@ use crate::service::records::folders::folder_usage;
 use crate::service::records::groups::as_user;
 
 /// The most changes, and the most warnings about members, that are told apart.
-const MAX_ROWS: usize = 100;
+pub(super) const MAX_ROWS: usize = 100;
 
 pub(super) struct States {
     pub before: State,
@@ -149,14 +149,7 @@ impl States {
             warnings.extend(quota_below_use([old.quota_size, new.quota_size], used.bytes.unsigned_abs()));
         }
 
-        let mut changes = differences(&old.map(|old| self.rows(&old)).unwrap_or_default(), &self.rows(&new));
-        for change in &mut changes {
-            // An enabled user has no row for its status, so the change would be shown as "disabled -> (none)".
-            if change.field == "status" && change.after.is_empty() {
-                change.after = "enabled".into();
-            }
-        }
-        (changes, warnings)
+        (user_differences(&old.map(|old| self.rows(&old)).unwrap_or_default(), &self.rows(&new)), warnings)
     }
 
     fn group(&self, name: &Name, members: &BTreeSet<Username>, preview: &mut Preview) -> Vec<ValueChange> {
@@ -236,6 +229,17 @@ fn count_change(changes: &mut Vec<ValueChange>, mut change: ValueChange) {
         Some(at) => changes[at].members += 1,
         None => changes.push(ValueChange { members: 1, ..change }),
     }
+}
+
+pub(super) fn user_differences(old: &[Row], new: &[Row]) -> Vec<ValueChange> {
+    let mut changes = differences(old, new);
+    for change in &mut changes {
+        // An enabled user has no row for its status, so the change would be shown as "disabled -> (none)".
+        if change.field == "status" && change.after.is_empty() {
+            change.after = "enabled".into();
+        }
+    }
+    changes
 }
 
 fn differences(old: &[Row], new: &[Row]) -> Vec<ValueChange> {

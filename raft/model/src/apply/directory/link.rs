@@ -8,7 +8,7 @@ use crate::event::EventKind;
 use crate::{CommandOutput, DirectoryLink, FieldChange, Refusal, Reply, State};
 
 /// Refuses an answer that would give a user a second record, or give a record to another entry.
-pub(super) fn check(
+pub(in crate::apply) fn check(
     state: &State,
     IdentifiedAnswer { answer, entry, cases, .. }: &IdentifiedAnswer,
 ) -> Result<(), Refusal> {
@@ -25,7 +25,7 @@ pub(super) fn check(
 }
 
 /// Links the user of a stored answer, if the user has no link yet.
-pub(super) fn answered(scope: &mut Scope<'_>, IdentifiedAnswer { answer, entry, .. }: &IdentifiedAnswer) {
+pub(in crate::apply) fn answered(scope: &mut Scope<'_>, IdentifiedAnswer { answer, entry, .. }: &IdentifiedAnswer) {
     let Some(entry) = entry.clone().filter(|entry| !entry.is_empty()) else { return };
     let row = DirectoryLink { username: answer.username.clone(), directory: answer.directory.clone(), entry };
     if answer.expected_revision.is_none() { scope.put(row) } else { write(scope, &row) }

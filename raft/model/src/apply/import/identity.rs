@@ -19,6 +19,11 @@ impl State {
         (known_at != 0 && created_at != 0).then_some(known_at == created_at)
     }
 
+    /// Returns whether a row has taken the name of a row that had vanished. Only the same date shows that it has not.
+    pub fn is_new_row(&self, user: &User, created_at: u64) -> bool {
+        self.marks(user).is_gone && self.is_same_row(&user.username, created_at) != Some(true)
+    }
+
     /// Returns the field which shows that a row is not the one that the source last gave under this name.
     /// `created_at` is the row's, or 0. Without both dates, only a disabled user's new role shows that.
     pub fn sign_of_another_user(&self, source: &Name, row: &ImportedUser, created_at: u64) -> Option<&'static str> {
@@ -57,5 +62,8 @@ pub(super) fn note(scope: &mut Scope<'_>, source: &Name, rows: &[(Username, u64)
 }
 
 pub(in crate::apply) fn forget_row(scope: &mut Scope<'_>, username: &Username) {
-    scope.beside_budget(|scope| scope.remove::<RowIdentity>(username));
+    scope.beside_budget(|scope| {
+        scope.remove::<RowIdentity>(username);
+        scope.remove::<crate::UserMarks>(username);
+    });
 }

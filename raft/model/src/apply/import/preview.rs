@@ -1,12 +1,12 @@
 //! Read-only queries with which the import planner predicts the effect of importing a user. They use the same rules as
 //! the state machine.
 
+use super::{RowChange, RowOutcome};
 use crate::apply::tenancy::Writer;
-use crate::apply::{Scope, change_user, narrowing, validate};
-use crate::command::{ImportedUser, UserSecrets};
+use crate::apply::{Scope, change_user, narrowing};
+use crate::command::{ImportedUser, RowMode, RowWrite, UserSecrets};
 use crate::{
-    ClosedBy, Entry, ImportState, Name, Party, Phase, Refusal, RunCounts, Source, State, User, UserSpec, Username,
-    WallTime, change,
+    Entry, ImportState, Name, Phase, Refusal, RunCounts, Source, State, User, UserSpec, Username, WallTime, change,
 };
 
 /// The difference between a stored user and the same user in an import source.
@@ -30,38 +30,31 @@ impl State {
         }
     }
 
-    /// Validates an imported user against the state, and returns its difference from the stored user of that name.
-    pub fn preview_import(&self, source: &Name, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
-        let Some(before) = self.users.get(&wanted.username) else {
-            return change_user::in_force(self, Writer::Operator, &wanted.username, None, &wanted.spec, wall)
-                .map(|_| Difference::default());
+    /// Validates a row against the state. If it has a stored user, returns what it does to that user.
+    pub fn preview_import(
+        &self,
+        source: &Name,
+        (row, secrets): (&ImportedUser, &UserSecrets),
+        mode: RowMode,
+        wall: WallTime,
+    ) -> Result<Option<(RowOutcome, Difference)>, Refusal> {
+        let Some(before) = self.users.get(&row.username) else {
+            return change_user::in_force(self, Writer::Operator, &row.username, None, &row.spec, wall).map(|_| None);
         };
+
+        let change = RowChange::Imported { row, has_other_store: secrets.filesystem.is_some(), mode };
+        let outcome = self.row_outcome(source, before, change);
+
         // A plain-text password is hashed only once it is known to be new, so use a placeholder.
-        let password_hash = spec_to_store(self, wanted).map_or_else(|_| Some("new".into()), |spec| spec.password_hash);
-        let spec = UserSpec { groups: self.groups_with_row(before, &wanted.spec), ..wanted.spec.clone() };
-        let (spec, _) = replacement(self, source, before, wanted, spec);
-        self.difference(before, &spec, password_hash, wall)
+        let is_unhashed = outcome.has_new_password && outcome.digest.is_some();
+        let password_hash = if is_unhashed { Some("new".into()) } else { outcome.spec.password_hash.clone() };
+        let mut difference = self.difference(before, &outcome.spec, password_hash, wall)?;
+        difference.cuts |= mode == RowMode::Renews;
+        Ok(Some((outcome, difference)))
     }
 
-    /// Returns those of the changed `fields` in which the row is as it was. Edits or a directory cause their change.
-    pub fn fields_of_others(&self, source: &Name, wanted: &ImportedUser, fields: &[String]) -> Vec<String> {
-        let user = self.user(&wanted.username).filter(|user| self.follows_source(source, &user.username));
-        let Some(last) = user.and_then(|user| self.last_row(user)) else { return Vec::new() };
-
-        let row = UserSpec { password_hash: last.password_hash.clone(), ..wanted.spec.clone() };
-        let changes = change::changes(Some(&last.fields()), Some(&row.fields()), false);
-        let has_new_password = self.origin(&wanted.username).is_none_or(|origin| origin.password != wanted.password);
-
-        let is_of_row = |field: &str| match field {
-            "password" => has_new_password,
-            "filesystem" => last.home != row.home,
-            _ => changes.iter().any(|one| one.field == field),
-        };
-        fields.iter().filter(|field| !is_of_row(field)).cloned().collect()
-    }
-
-    /// Returns a copy of the state in which a run has stored this row, and no other.
-    pub fn with_row(&self, source: &Name, wanted: &ImportedUser, merges: bool, wall: WallTime) -> Option<State> {
+    /// Returns a copy of the state in which a run has stored this row, and no other. It lacks the row's password.
+    pub fn with_row(&self, source: &Name, wanted: &ImportedUser, mode: RowMode, wall: WallTime) -> Option<State> {
         let mut state = self.clone();
         let index = state.applied_index() + 1;
         let entry = Entry { time: state.meta.time, wall, commands: Vec::new() };
@@ -76,18 +69,21 @@ impl State {
             counts: RunCounts::default(),
         };
 
-        let secrets = UserSecrets::NONE;
-        let revision = self.user(&wanted.username).map(|user| user.revision);
+        let spec = UserSpec { password_hash: None, ..wanted.spec.clone() };
+        let user = ImportedUser { username: wanted.username.clone(), spec, password: None };
+        let revision = self.user(&user.username).map(|user| user.revision);
         let stored = Scope::begin(&mut state, index, &entry).without_events(|scope| match revision {
-            None => super::stage::stage_user(scope, &mut run, wanted, secrets),
-            Some(revision) if merges => super::edits::merge(scope, run, wanted, revision, secrets).map(drop),
-            Some(revision) => super::change::user(scope, run, wanted, revision, secrets).map(drop),
+            None => super::stage::stage_user(scope, &mut run, &user, UserSecrets::NONE),
+            Some(revision) => {
+                let write = RowWrite { user, revision, secrets: UserSecrets::NONE.clone(), mode };
+                super::write::row(scope, run, &write).map(drop)
+            }
         });
         stored.ok().map(|()| state)
     }
 
     /// Validates `spec` for the user `before`, and returns the difference that it makes with this password hash.
-    pub(super) fn difference(
+    fn difference(
         &self,
         before: &User,
         spec: &UserSpec,
@@ -104,46 +100,5 @@ impl State {
         let after = before.with(UserSpec { password_hash: is.password_hash, ..merged }, before.account);
         let cuts = narrowing::reason(before, &after, wall, self.feature_level()).is_some();
         Ok(Difference { fields, cuts: cuts || narrowing::lowers_sessions(before, &after) })
-    }
-}
-
-/// Returns the values with which a row replaces `user`, and who then keeps the account closed. `spec` has the groups of
-/// the user's server too. An owning source drops those, but opens no account that another party has closed.
-pub(super) fn replacement(
-    state: &State,
-    source: &Name,
-    user: &User,
-    wanted: &ImportedUser,
-    spec: UserSpec,
-) -> (UserSpec, ClosedBy) {
-    if !state.owns_users(source) {
-        return (spec, ClosedBy::default().after(Party::Import, wanted.spec.status));
-    }
-
-    let closed = state.closed_by(user).after(Party::Import, wanted.spec.status);
-    (UserSpec { status: closed.status(), groups: wanted.spec.groups.clone(), ..spec }, closed)
-}
-
-/// Returns the spec to store for an imported user.
-///
-/// If the password is unchanged at the import source, the stored hash is retained. That hash may have been upgraded
-/// since, and restoring the old one would look like a password change and end the user's sessions.
-pub(super) fn spec_to_store(state: &State, wanted: &ImportedUser) -> Result<UserSpec, Refusal> {
-    let has_it = |user: &User| {
-        let origin = state.origin(&user.username);
-        origin.is_some_and(|origin| {
-            origin.password == wanted.password && user.own_credential_revision() <= origin.revision
-        })
-    };
-    let stored = state.users.get(&wanted.username);
-
-    let mut spec = wanted.spec.clone();
-    if let Some(user) = stored {
-        spec.groups = state.groups_with_row(user, &spec);
-    }
-    match stored.filter(|user| has_it(user)) {
-        Some(user) => Ok(UserSpec { password_hash: user.password_hash.clone(), ..spec }),
-        None if wanted.password.is_some() == spec.password_hash.is_some() => Ok(spec),
-        None => Err(validate::invalid("password", "a new one needs its hash and its mark")),
     }
 }

@@ -50,7 +50,8 @@ pub(super) fn remove_list_entry(scope: &mut Scope<'_>, source: &Source, range: C
         return Ok(CommandOutput::Nothing);
     }
     let standing = scope.state.record_state(&source.name, &key);
-    if standing != ImportState::InStep {
+    let is_edited = standing == ImportState::EditedByHand && scope.state.has_field_writers();
+    if standing != ImportState::InStep && !is_edited {
         return Err(validate::invalid("address", "the entry is not as this source has brought it"));
     }
 
@@ -80,7 +81,7 @@ impl ImportedRecord {
 }
 
 impl State {
-    fn stored(&self, key: &RecordKey) -> Option<(ImportedRecord, LogIndex)> {
+    pub(super) fn stored(&self, key: &RecordKey) -> Option<(ImportedRecord, LogIndex)> {
         use ImportedRecord::{Folder, Group, ListEntry, Role};
         match key.clone() {
             RecordKey::Role(name) => self.roles.get(&name).map(|row| (Role(name, row.spec.clone()), row.revision)),

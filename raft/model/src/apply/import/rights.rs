@@ -3,25 +3,25 @@
 //! Each function here has three values: `own` is stored in the cluster, `last` is what the source said before, and
 //! `now` is what it says now. A right is revoked if `last` gives it and `now` does not.
 
-mod lists;
+pub(super) mod lists;
 mod mounts;
 mod patterns;
 mod permissions;
 
-use self::lists::{follow_allowed, follow_entries, revoke_allowed, revoke_denied, revoke_granted};
+use self::lists::{revoke_allowed, revoke_denied, revoke_granted};
 use crate::rights::Permissions;
-use crate::{Filters, GroupSettings, GroupSpec, MemberOf, Membership, Rule, Rules, TransferQuota, UserSpec};
+use crate::{Filters, GroupSettings, GroupSpec, MemberOf, Rule, Rules, TransferQuota, UserSpec};
 
 /// The fields that decide access, in one form for users and groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Rights {
+pub(in crate::apply) struct Rights {
     /// A user's expiry date, or a group's `expires_in`. 0 means never.
-    expiry: u64,
-    permissions: Permissions,
-    filters: Filters,
-    groups: Vec<MemberOf>,
+    pub expiry: u64,
+    pub permissions: Permissions,
+    pub filters: Filters,
+    pub groups: Vec<MemberOf>,
     /// They include a group's mounts.
-    rules: Rules,
+    pub rules: Rules,
 }
 
 impl Rights {
@@ -32,7 +32,7 @@ impl Rights {
             filters,
             groups,
             rules,
-            // `merge` and `change` revoke these.
+            // `row_outcome` revokes these.
             status: _,
             password_hash: _,
             public_keys: _,
@@ -94,19 +94,6 @@ impl Rights {
         self
     }
 
-    /// Returns the rights with the source's revocations, and with its changes to all that no admin has edited.
-    pub fn merged(mut self, last: &Rights, now: &Rights) -> Rights {
-        follow(&mut self.expiry, &last.expiry, &now.expiry);
-        permissions::follow(&mut self.permissions, &last.permissions, &now.permissions);
-        // A user has only one primary group, so all primary memberships are the same entry.
-        follow_entries(&mut self.groups, &last.groups, &now.groups, |one, other| {
-            one.group == other.group || [one.membership, other.membership] == [Membership::Primary; 2]
-        });
-        follow_filters(&mut self.filters, &last.filters, &now.filters);
-        follow_rules(&mut self.rules, &last.rules, &now.rules);
-        self.narrowed(last, now)
-    }
-
     /// Removes the revoked rights as far as the fields can express that. Returns the fields that had any.
     fn revoke(&mut self, last: &Rights, now: &Rights) -> Vec<&'static str> {
         let Rights { expiry, permissions, filters, groups, rules } = self;
@@ -137,7 +124,7 @@ impl Rights {
 }
 
 /// Returns the fields in which `own` has a revoked right. All three arguments are values in force.
-pub(super) fn retained(own: &UserSpec, last: &UserSpec, now: &UserSpec) -> Vec<&'static str> {
+pub(in crate::apply) fn retained(own: &UserSpec, last: &UserSpec, now: &UserSpec) -> Vec<&'static str> {
     let mut fields = Rights::of_user(own).revoke(&Rights::of_user(last), &Rights::of_user(now));
     if own.home == last.home && last.home != now.home {
         fields.push("home_dir");
@@ -146,37 +133,6 @@ pub(super) fn retained(own: &UserSpec, last: &UserSpec, now: &UserSpec) -> Vec<&
         fields.push("role");
     }
     fields
-}
-
-/// Takes the source's new value unless an admin has edited the field. Returns whether it did.
-pub(super) fn follow<T: Clone + PartialEq>(own: &mut T, last: &T, now: &T) -> bool {
-    let is_unedited = *own == *last;
-    if is_unedited {
-        own.clone_from(now);
-    }
-    is_unedited
-}
-
-fn follow_filters(own: &mut Filters, last: &Filters, now: &Filters) {
-    let Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size } = own;
-    follow_allowed(allowed_ip, &last.allowed_ip, &now.allowed_ip);
-    follow_entries(denied_ip, &last.denied_ip, &now.denied_ip, |one, other| one == other);
-    follow_entries(denied_protocols, &last.denied_protocols, &now.denied_protocols, |one, other| one == other);
-    follow(denied_login_methods, &last.denied_login_methods, &now.denied_login_methods);
-    follow(max_upload_file_size, &last.max_upload_file_size, &now.max_upload_file_size);
-}
-
-fn follow_rules(own: &mut Rules, last: &Rules, now: &Rules) {
-    for ((stored, was), is) in own.all().into_iter().zip(last.all()).zip(now.all()) {
-        if stored == was {
-            own.set(is);
-        }
-    }
-
-    // These lists also follow in the entries that no admin has edited.
-    follow_entries(&mut own.mounts, &last.mounts, &now.mounts, |one, other| one.virtual_path == other.virtual_path);
-    follow_allowed(&mut own.access_times, &last.access_times, &now.access_times);
-    patterns::follow(&mut own.file_patterns, &last.file_patterns, &now.file_patterns);
 }
 
 /// Returns whether `own` had a right that the source has revoked in this rule.
@@ -207,7 +163,11 @@ fn revoke_rule(own: &mut Rules, last: &Rules, now: &Rule) -> bool {
 
 /// Replaces the source's former value by its new one. Returns whether that changes `own`.
 fn impose<T: Clone + PartialEq>(own: &mut T, last: &T, now: &T) -> bool {
-    last != now && follow(own, last, now)
+    let is_due = last != now && *own == *last;
+    if is_due {
+        own.clone_from(now);
+    }
+    is_due
 }
 
 /// Lowers a limit that the source has lowered. 0 means unlimited. Returns whether that changes `own`.

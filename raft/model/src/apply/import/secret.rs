@@ -7,7 +7,7 @@ use crate::event::EventKind;
 use crate::level::ACCOUNTS;
 use crate::{ImportState, NewSecret, Refusal, SavedSecret, SealedSecret, TotpOwner, User, Username};
 
-pub(super) fn read(scope: &Scope<'_>, name: &str) -> NewSecret {
+pub(in crate::apply) fn read(scope: &Scope<'_>, name: &str) -> NewSecret {
     scope.state.secret(name).map(|secret| secret.sealed.clone())
 }
 
@@ -19,10 +19,14 @@ fn write(scope: &mut Scope<'_>, name: String, sealed: Option<&[u8]>) {
     }
 }
 
-pub(super) fn check(scope: &Scope<'_>, username: &Username, secrets: &UserSecrets) -> Result<(), Refusal> {
+pub(in crate::apply) fn check(scope: &Scope<'_>, username: &Username, secrets: &UserSecrets) -> Result<(), Refusal> {
     if secrets.totp.is_some() && scope.state.totp(&TotpOwner::User(username.clone())).is_some() {
         return Err(validate::invalid("filters.totp_config", "the user is enrolled already"));
     }
+    check_sizes(secrets)
+}
+
+pub(super) fn check_sizes(secrets: &UserSecrets) -> Result<(), Refusal> {
     let mut all = secrets.filesystem.iter().chain(secrets.totp.as_ref().map(|totp| &totp.sealed));
     all.try_for_each(|sealed| validate::sealed(sealed))
 }
@@ -41,7 +45,7 @@ pub(super) fn store(scope: &mut Scope<'_>, username: &Username, secrets: &UserSe
 }
 
 /// Stores an existing user's new secrets. The user's revision rises, so that conditional updates notice.
-pub(super) fn replace(scope: &mut Scope<'_>, username: &Username, secrets: &UserSecrets) {
+pub(in crate::apply) fn replace(scope: &mut Scope<'_>, username: &Username, secrets: &UserSecrets) {
     let Some(user) = scope.get::<User>(username).filter(|_| secrets != UserSecrets::NONE) else { return };
     let user = User { revision: scope.index, updated_at: scope.wall.0, ..User::clone(&user) };
     match secrets.totp {
@@ -71,7 +75,7 @@ pub(super) fn remove_totp(scope: &mut Scope<'_>, imported: &User) {
 }
 
 /// Retains `former`, which the secret `name` held before this run.
-pub(super) fn save(scope: &mut Scope<'_>, name: &str, former: Option<&[u8]>, standing: &ImportState) {
+pub(in crate::apply) fn save(scope: &mut Scope<'_>, name: &str, former: Option<&[u8]>, standing: &ImportState) {
     if scope.state.feature_level() < ACCOUNTS {
         return;
     }

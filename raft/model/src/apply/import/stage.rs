@@ -1,7 +1,6 @@
 //! Creates an import's new users in hidden form. They occupy their names and homes, but stay invisible until the import
 //! reveals them all.
 
-use super::preview::spec_to_store;
 use super::secret;
 use crate::apply::{Scope, create_user, validate};
 use crate::command::{ImportedUser, MAX_STAGED_USERS, UserSecrets};
@@ -51,8 +50,21 @@ pub(super) fn stage_user(
     if scope.state.has_written(source, &user.username) {
         return Ok(());
     }
+    create(scope, source, user, secrets)?;
+    source.counts.created += 1;
+    source.counts.hidden += 1;
+    Ok(())
+}
+
+pub(super) fn create(
+    scope: &mut Scope<'_>,
+    source: &Source,
+    user: &ImportedUser,
+    secrets: &UserSecrets,
+) -> Result<(), Refusal> {
     secret::check(scope, &user.username, secrets)?;
-    let spec = spec_to_store(scope.state, user)?;
+    check_password(user)?;
+    let spec = user.spec.clone();
     let changes = scope.has_full_history().then(|| scope.changes(None, Some(&spec.fields())));
     scope.without_events(|scope| create_user::write(scope, &user.username, spec))?;
     crate::apply::status::replace(scope, &user.username, crate::Party::Import, user.spec.status);
@@ -69,7 +81,12 @@ pub(super) fn stage_user(
         password: user.password,
         before: None,
     });
-    source.counts.created += 1;
-    source.counts.hidden += 1;
+    Ok(())
+}
+
+pub(super) fn check_password(user: &ImportedUser) -> Result<(), Refusal> {
+    if user.password.is_some() != user.spec.password_hash.is_some() {
+        return Err(validate::invalid("password", "a new one needs its hash and its mark"));
+    }
     Ok(())
 }

@@ -18,7 +18,11 @@ pub(super) fn suspend(
     reason: &str,
     locks_out: bool,
 ) -> CommandOutput {
-    let Some(user) = scope.get::<User>(username).filter(|_| scope.state.follows_source(source, username)) else {
+    let is_of_source = |user: &User| {
+        let is_looked_up = scope.state.has_field_writers() && scope.state.is_looked_up(source, user);
+        is_looked_up || scope.state.follows_source(source, username)
+    };
+    let Some(user) = scope.get::<User>(username).filter(|user| is_of_source(user)) else {
         return CommandOutput::Nothing;
     };
 
@@ -31,14 +35,14 @@ pub(super) fn suspend(
 
 /// Records the rights of a member whom the run has disabled, if an edit could hide a group's revocation.
 /// No round checks a user who is missing from the source, so the round of its return needs them.
-pub(super) fn user_disabled(scope: &mut Scope<'_>, source: &Source, username: &Username) {
+pub(in crate::apply) fn user_disabled(scope: &mut Scope<'_>, source: &Source, username: &Username) {
     let state: &State = scope.state;
     if state.feature_level() < IMPORT_REVOCATIONS {
         return;
     }
     let Some(user) = state.user(username).filter(|user| !state.may_take_over(&source.name, user)) else { return };
 
-    let last = state.imported_in_force(user, |name| state.group_before_run(source, name));
+    let last = state.imported_in_force(&source.name, user, |name| state.group_before_run(source, name));
     let is_edited = state.import_state(&source.name, username) != ImportState::InStep;
     let is_in_step =
         |name: &Name| state.record_state(&source.name, &RecordKey::Group(name.clone())) == ImportState::InStep;
@@ -68,10 +72,17 @@ fn rights_to_retain(state: &State, username: &Username, last: UserSpec) -> Vec<U
 }
 
 pub(super) fn resume(scope: &mut Scope<'_>, source: &Name, username: &Username) -> CommandOutput {
-    if scope.state.follows_source(source, username) && scope.remove::<Suspension>(username).is_some() {
-        update_lockout(scope, username);
+    let is_by_directory = scope.state.suspension(username).is_some_and(|row| row.is_by_directory());
+    if scope.state.follows_source(source, username) && !is_by_directory {
+        end_suspension(scope, username);
     }
     CommandOutput::Nothing
+}
+
+pub(in crate::apply) fn end_suspension(scope: &mut Scope<'_>, username: &Username) {
+    if scope.remove::<Suspension>(username).is_some() {
+        update_lockout(scope, username);
+    }
 }
 
 /// Lets in a suspended user whom an operator enables. The row stays, so the source's next round decides again.

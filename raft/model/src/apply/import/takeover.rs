@@ -1,9 +1,7 @@
-//! Lets an import take over a user that a directory has created before the row arrived (protocol rule 19.11).
-//!
-//! The row is merged into the user, as if the source had given the directory's first values. So admins' edits stay.
+//! Finds the users that a directory has created before their rows arrived (protocol rule 19.11).
 
 use crate::level::SEPARATE_SOURCES;
-use crate::{Name, State, User, UserSpec};
+use crate::{Name, State, User};
 
 impl State {
     /// Returns the directory that has or may have created a user, unless an import has the user by now.
@@ -37,24 +35,5 @@ impl State {
         let is_edited_lookup = directory == source.as_str() && !self.awaits_import(source, user);
         let is_meant = !user.rules.checked_by.is_empty() || is_edited_lookup;
         is_meant && self.origin(&user.username).is_none_or(|origin| origin.source == *source)
-    }
-
-    /// Returns the values that `row` replaces in a takeover.
-    pub(super) fn created_values(&self, user: &User, row: &UserSpec) -> Option<UserSpec> {
-        if self.feature_level() < SEPARATE_SOURCES || self.creator(user).is_none() {
-            return None;
-        }
-        let given = &self.directory_users.get(&user.username)?.given;
-
-        // A lookup gave an earlier version of the row. A directory that no longer checks the user loses all it gave.
-        if user.rules.checked_by.is_empty() || user.rules.checked_by != row.rules.checked_by {
-            return Some(UserSpec { status: crate::Status::Enabled, password_hash: None, ..given.clone() });
-        }
-
-        // Every restriction stays, whoever has made it. So does a home that an admin may have chosen.
-        let home = if self.is_created_by_login(user) == Some(true) { &given.home } else { &row.home };
-        let mut values = UserSpec::new(home.clone());
-        values.rules.checked_by.clone_from(&user.rules.checked_by);
-        Some(values)
     }
 }

@@ -15,6 +15,7 @@ use crate::event::EventKind;
 use crate::level::SINGLE_OWNERS;
 use crate::{
     CommandOutput, ImportState, ImportedValues, Origin, Party, Phase, Reply, SealedSecret, Source, UndoRecord, User,
+    UserMarks,
 };
 
 /// The number of touched rows after which a batch ends. A user without sessions touches fewer than 100.
@@ -63,8 +64,11 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     // The disabling of an owned user leaves its origin in step. An undo would still withdraw it.
     let is_closed_here =
         |user: &User| scope.state.feature_level() >= SINGLE_OWNERS && scope.state.closed_by(user).has_admin_or_tenant();
+    // The undo of all runs would also remove what others have written between two runs.
+    let has_others_values = |user: &User| all && scope.state.has_field_writers() && scope.state.has_others_values(user);
     let user = scope.get::<User>(&origin.username);
-    let user = user.filter(|user| user.revision == origin.revision && !is_closed_here(user));
+    let user =
+        user.filter(|user| user.revision == origin.revision && !is_closed_here(user) && !has_others_values(user));
     let done = user.and_then(|user| match &origin.before {
         _ if source.counts.hidden > 0 && origin.run == source.run => Some(discard(scope, source, &user)),
         before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, source, &user),
@@ -81,6 +85,7 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     // A restored user with edits keeps the source's values.
     if scope.state.origin(&origin.username).is_none_or(|now| done.is_some() && now.revision != 0) {
         scope.remove::<ImportedValues>(&origin.username);
+        scope.beside_budget(|scope| scope.remove::<UserMarks>(&origin.username));
     }
     *if done.is_some() { &mut source.counts.undone } else { &mut source.counts.left } += 1;
     done
@@ -131,11 +136,15 @@ fn restore_user(
 
     // Whoever else had disabled an owned user has enabled it since. Only the restored row can keep it out.
     let mut is_status_of_row = matches!(before.standing, ImportState::InStep | ImportState::TakenOver(_));
-    if let ImportState::EditedFrom(row) = &before.standing
+    if let ImportState::EditedFrom(row) | ImportState::MarkedFrom(row, _) = &before.standing
         && scope.state.owner_of(user).is_some()
     {
         spec.status = row.status;
         is_status_of_row = true;
+    }
+
+    if let ImportState::MarkedFrom(row, _) = &before.standing {
+        is_status_of_row = row.status == spec.status;
     }
 
     let restored_status = spec.status;
@@ -156,6 +165,11 @@ fn restore_user(
         ImportState::EditedFrom(given) => {
             // The revocations of the undone run are due again.
             scope.put(ImportedValues { username: user.username.clone(), given: *given.clone() });
+            scope.put(as_before(0));
+        }
+        ImportState::MarkedFrom(given, marks) => {
+            scope.put(ImportedValues { username: user.username.clone(), given: *given.clone() });
+            scope.put(UserMarks { username: user.username.clone(), marks: marks.clone() });
             scope.put(as_before(0));
         }
         _ => scope.put(as_before(0)),

@@ -86,6 +86,9 @@ fn restore(scope: &mut Scope<'_>, origin: &RecordOrigin, all: bool) -> Option<Co
     if let Some(row) = last {
         scope.put(row);
     }
+
+    // The command has stored the undone values as the source's. With them, the next round would miss their changes.
+    scope.beside_budget(|scope| scope.remove::<crate::GivenRecord>(&origin.key));
     Some(done)
 }
 

@@ -21,7 +21,7 @@ pub(super) fn apply(
     options: MoveOptions,
 ) -> Reply {
     let user = change_user::expect(scope, username, None)?;
-    scope.state.check_not_owned(&user, "home_dir")?;
+    scope.state.check_field_not_owned(&user, "home_dir", "home_dir")?;
     scope.state.check_removals_allowed()?;
     sealed.map_or(Ok(()), validate::sealed)?;
     if options.grace_seconds > MAX_GRACE_SECONDS {

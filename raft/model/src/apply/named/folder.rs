@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{RecordRules, display_name};
-use crate::apply::{Scope, account, root, validate};
-use crate::{FolderSpec, Name, NewSecret, NodeId, RecordKind, Refusal, Root, State};
+use crate::apply::{Scope, account, import, root, validate};
+use crate::{FolderSpec, Name, NewSecret, NodeId, RecordKey, RecordKind, Refusal, Root, State};
 
 impl RecordRules for FolderSpec {
     fn bounds(&self) -> Result<(), Refusal> {
@@ -34,6 +34,10 @@ impl RecordRules for FolderSpec {
             check_unmounted(state, name)?;
         }
         after.map_or(Ok(()), |after| root::check_folder(state, before, after))
+    }
+
+    fn cascade(scope: &mut Scope<'_>, name: &Name, _before: &Self, after: Option<&Self>) {
+        import::before_record_change(scope, &RecordKey::Folder(name.clone()), after.is_none());
     }
 
     fn changed(scope: &mut Scope<'_>, before: Option<&Self>, after: Option<&Self>) -> BTreeSet<NodeId> {

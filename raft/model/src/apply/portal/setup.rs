@@ -40,7 +40,7 @@ pub(super) fn open(scope: &mut Scope<'_>, user: &User, needs_password: bool, nee
 /// Refuses a demand that the user could not meet.
 fn check_possible(state: &State, user: &User, needs_password: bool, needs_codes: bool) -> Result<(), Refusal> {
     if needs_password {
-        state.check_not_owned(user, "setup")?;
+        state.check_field_not_owned(user, "password", "setup")?;
     }
 
     match state.setup_obstacle(user, needs_password, needs_codes) {

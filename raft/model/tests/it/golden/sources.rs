@@ -1,4 +1,4 @@
-//! Pins the encoding and the results of what feature levels 15 and 16 added for the sources of users.
+//! Pins the encoding and the results of what feature levels 15 to 17 added for the sources of users.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -91,4 +91,82 @@ fn the_records_of_single_owners_stay_the_same() {
         now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry(command).encode()));
     }
     hold_against_golden("single_owners.txt", &now, "the stored bytes or the behaviour of level 16 have changed");
+}
+
+#[test]
+fn the_records_of_field_writers_stay_the_same() {
+    let mut world = World::new(1);
+    world.run(Command::RaiseFeatureLevel(level::FIELD_WRITERS)).unwrap();
+
+    let mut now = String::new();
+    let mut run = |world: &mut World, command: Command| {
+        world.run(command.clone()).unwrap();
+        now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry(command).encode()));
+    };
+    let advance = |world: &World, step| {
+        let run = world.state.source(&kept("old")).unwrap().run;
+        Command::AdvanceRun(AdvanceRun { source: kept("old"), run, step })
+    };
+
+    let row = ImportedUser { username: name("v"), spec: spec("v"), password: Some([1; 16]) };
+    let mapping = RunStep::NoteMapping { fields: ["password".into()].into(), directories: ["corp".into()].into() };
+    let folder = |description: &str| FolderSpec { description: description.into(), ..FolderSpec::default() };
+    let record = |description| ImportedRecord::Folder(kept("f"), folder(description).into());
+
+    for plan in 0..4 {
+        let follows = world.state.source(&kept("old")).map_or(0, |source| source.run);
+        let to_create = u64::from(plan == 0);
+        let begin = BeginRun { source: kept("old"), plan: [plan; 32], follows, to_create, sealed_key: vec![1] };
+        run(&mut world, Command::BeginRun(begin));
+
+        let revision = world.state.user(&name("v")).map_or(0, |user| user.revision);
+        let write = |mode| RowWrite { user: row.clone(), revision, secrets: UserSecrets::NONE.clone(), mode };
+        let steps = match plan {
+            0 => {
+                let record = RunStep::Record { record: record("first"), revision: 0 };
+                vec![mapping.clone(), record, RunStep::Stage(vec![row.clone()]), RunStep::Show]
+            }
+            1 => {
+                let revision = world.state.record_revision(&record("").key());
+                let record = RunStep::FollowRecord { record: record("second"), revision };
+                vec![record, RunStep::Show, RunStep::Write(write(RowMode::KeepsHeld).into())]
+            }
+            2 => vec![RunStep::Vanish { username: name("v"), revision }, RunStep::Show],
+            _ => vec![RunStep::Show, RunStep::Write(write(RowMode::Renews).into()), RunStep::Retire],
+        };
+        for step in steps.into_iter().chain([RunStep::Finish]) {
+            let command = advance(&world, step);
+            run(&mut world, command);
+        }
+
+        if plan == 0 {
+            let patch = UserPatch { password_hash: Some(None), ..UserPatch::default() };
+            run(&mut world, Command::UpdateUser(UpdateUser { username: name("v"), expected_revision: None, patch }));
+            run(
+                &mut world,
+                Command::PutFolder(Put { name: kept("f"), expected: WriteCondition::Present, spec: folder("held") }),
+            );
+        }
+    }
+
+    let mut spec = spec("u");
+    spec.rules.checked_by = "corp".into();
+    let answer =
+        DirectoryAnswer { directory: "corp".into(), username: name("u"), expected_revision: None, spec, sealed: None };
+    run(&mut world, answer_write(answer));
+
+    let expected_revision = world.state.user(&name("u")).unwrap().revision;
+    for command in [
+        Command::Directory(DirectoryCommand::Dispute {
+            username: name("u"),
+            expected_revision,
+            reason: "why".into(),
+            answer: None,
+        }),
+        Command::TakeOverUser(name("u")),
+        Command::Directory(DirectoryCommand::Release { username: name("u"), fields: Some(vec!["groups".into()]) }),
+    ] {
+        run(&mut world, command);
+    }
+    hold_against_golden("field_writers.txt", &now, "the stored bytes or the behaviour of level 17 have changed");
 }

@@ -1,4 +1,4 @@
-//! Tests that a source's revocations reach users whom an admin has edited, and that the edits stay.
+//! Tests how the logs of earlier feature levels merge rows into edited users.
 
 use flotilla_model::command::*;
 use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS};
@@ -42,12 +42,9 @@ impl World {
         self.step(RunStep::Finish).unwrap();
     }
 
-    fn merge(&mut self, row: ImportedUser) -> MergePreview {
-        let (user, secrets) = (Box::new(row.clone()), UserSecrets::NONE.clone());
+    fn merge(&mut self, row: ImportedUser) {
+        let (user, secrets) = (Box::new(row), UserSecrets::NONE.clone());
         self.run_on_ann(|revision| RunStep::Merge { user, revision, secrets });
-        let next = self.state.preview_merge(&row, WallTime(0)).unwrap();
-        assert!(!next.is_due, "the same row changes the user again");
-        next
     }
 
     fn edit(&mut self, patch: UserPatch) {
@@ -64,11 +61,10 @@ fn an_edited_user_follows_its_source_in_all_other_fields() {
         (spec.public_keys, spec.password_hash) = (Vec::new(), Some("$1$new".into()));
         (spec.quota_size, spec.max_sessions) = (5, 2);
     });
-    let next = world.merge(ImportedUser { password: Some([2; 16]), ..changed.clone() });
+    world.merge(ImportedUser { password: Some([2; 16]), ..changed.clone() });
     let expected = UserSpec { max_sessions: 9, ..changed.spec };
     assert_eq!(world.ann(), expected, "broken promise P3");
     assert_eq!(world.cut(session), Some(CutReason::CredentialChanged));
-    assert_eq!((next.kept, next.overruled), (vec!["max_sessions"], vec!["max_sessions"]));
     world.undo(false);
     assert_eq!(world.ann(), expected);
 }
@@ -123,7 +119,6 @@ fn a_sooner_expiry_wins_over_an_edit() {
 fn a_user_edited_before_the_level_keeps_only_the_keys_that_both_sides_have() {
     let mut world = imported_at(ACCOUNTS);
     world.edit(UserPatch { max_sessions: Some(9), public_keys: Some(keys("b own")), ..UserPatch::default() });
-    assert!(!world.state.merges_import(&kept("old"), &name("ann")));
     world.run(Command::RaiseFeatureLevel(MERGES_IMPORTS)).unwrap();
     world.merge(row(|_| {}));
     assert_eq!((world.ann().public_keys, world.ann().max_sessions), (keys("b"), 9));
@@ -169,25 +164,6 @@ fn a_row_that_is_not_imported_takes_only_the_sources_credentials_away() {
         let revoked = world.state.revocation(ann, Some(&keys("b new")), Some(&[[2; 16]]));
         world.run_on_ann(|revision| RunStep::Revoke { username: name("ann"), revision, revoked });
         assert_eq!((world.ann().public_keys, world.ann().password_hash), (keys(left), None), "broken promise P3");
-    }
-}
-
-#[test]
-fn a_row_that_is_not_imported_takes_the_portals_keys_once_with_a_revoked_credential() {
-    let planted = format!("ssh-ed25519 planted {OWN_KEY_COMMENT}");
-    for (row_keys, password, loses) in [("a b", 2, true), ("b", 1, true), ("a b new", 1, false)] {
-        let mut world = imported_at(IMPORT_REVOCATIONS);
-        for is_first_round in [true, false] {
-            let public_keys = Some([keys("b own"), vec![planted.clone()]].concat());
-            world.edit(UserPatch { public_keys, ..UserPatch::default() });
-
-            let ann = world.state.user(&name("ann")).unwrap();
-            let revoked = world.state.revocation(ann, Some(&keys(row_keys)), Some(&[[password; 16]]));
-            world.run_on_ann(|revision| RunStep::Revoke { username: name("ann"), revision, revoked });
-
-            let is_gone = world.ann().public_keys == keys("b own");
-            assert_eq!(is_gone, loses && is_first_round, "broken promise P3: {row_keys}");
-        }
     }
 }
 

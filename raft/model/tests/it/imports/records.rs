@@ -38,9 +38,8 @@ impl World {
     fn import_secrets(&mut self, secrets: UserSecrets) {
         self.begin(self.index as u8, 0).unwrap();
         let revision = self.state.user(&name("ann")).unwrap().revision;
-        for step in
-            [RunStep::Show, RunStep::ChangeWith { user: user("ann").into(), revision, secrets }, RunStep::Finish]
-        {
+        let write = RowWrite { user: user("ann"), revision, secrets, mode: RowMode::Overwrites };
+        for step in [RunStep::Show, self.state.row_step(&kept("old"), write), RunStep::Finish] {
             self.step(step).unwrap();
         }
     }
@@ -131,7 +130,7 @@ fn a_group_change_is_no_new_password() {
     let mut narrowed = GroupSpec { is_active: true, ..GroupSpec::default() };
     narrowed.settings.filters.denied_protocols.push("FTP".into());
     world.import_all(&[ImportedRecord::Group(kept("staff"), narrowed.into())], Vec::new());
-    assert_eq!(world.state.preview_import(&kept("old"), &member("ann"), WallTime(0)), Ok(Difference::default()));
+    assert_eq!(world.difference(&member("ann")), Difference::default());
 }
 
 #[test]

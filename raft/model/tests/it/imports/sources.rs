@@ -1,7 +1,7 @@
-//! Tests one user with several sources: an import, a directory and an admin (protocol rules 19.9 to 19.11).
+//! Tests one user with several sources, as in the logs of earlier feature levels.
 
 use flotilla_model::command::*;
-use flotilla_model::level::{IMPORT_REVOCATIONS, IMPORTED_HOMES, SEPARATE_SOURCES};
+use flotilla_model::level::{IMPORT_REVOCATIONS, SEPARATE_SOURCES};
 use flotilla_model::*;
 
 use crate::random_run::generate::Random;
@@ -191,21 +191,6 @@ fn the_imported_primary_group_stays_the_only_one() {
 }
 
 #[test]
-fn a_mapped_primary_group_neither_widens_a_row_nor_loses_its_restriction() {
-    let mut world = cluster(SEPARATE_SOURCES);
-    put_group(&mut world, "b", |group| group.settings.permissions = only(Permission::Any));
-    put_group(&mut world, "c", |group| group.settings.permissions = only(Permission::List));
-    let placed =
-        |world: &World, names| world.state.place_groups(world.state.user(&name("ann")).unwrap(), groups(names));
-
-    round(&mut world, UserSpec { permissions: only(Permission::List), ..values(Status::Enabled, "") });
-    assert_eq!((placed(&world, "B"), placed(&world, "C")), (Ok(groups("b")), Ok(groups("C"))));
-
-    round(&mut world, values(Status::Enabled, "A"));
-    assert_eq!(placed(&world, "C"), Err(vec!["permissions"]));
-}
-
-#[test]
 fn a_row_that_turns_read_only_makes_the_mapped_primary_group_a_secondary_one() {
     let mut world = cluster(SEPARATE_SOURCES);
     put_group(&mut world, "b", |group| group.settings.permissions = only(Permission::Any));
@@ -218,56 +203,6 @@ fn a_row_that_turns_read_only_makes_the_mapped_primary_group_a_secondary_one() {
 
     ldap(&mut world, "").unwrap();
     assert_eq!(stored(&world).groups, []);
-}
-
-#[test]
-fn a_mapped_primary_group_moves_no_imported_home_and_a_moved_user_stays() {
-    for (level, home) in [(IMPORTED_HOMES - 1, "team"), (IMPORTED_HOMES, "homes/ann")] {
-        let mut world = cluster(level);
-        put_group(&mut world, "b", |group| group.home = Some(crate::world::root("team")));
-        let log_in = |world: &mut World| {
-            let placed = world.state.place_groups(world.state.user(&name("ann")).unwrap(), groups("B")).unwrap();
-            ldap(world, if placed == groups("B") { "B" } else { "b" }).unwrap();
-        };
-
-        round(&mut world, values(Status::Enabled, ""));
-        log_in(&mut world);
-        world.run(Command::RaiseFeatureLevel(IMPORTED_HOMES)).unwrap();
-        round(&mut world, UserSpec { max_sessions: 2, ..values(Status::Enabled, "") });
-        log_in(&mut world);
-
-        let user = world.state.user(&name("ann")).unwrap();
-        assert_eq!(user.home, crate::world::root(home));
-        assert_eq!(world.state.group_that_replaces_home(user).is_some(), home == "team");
-    }
-}
-
-#[test]
-fn a_mapped_group_allows_no_more_than_the_row_except_in_its_own_folders() {
-    let mut world = cluster(SEPARATE_SOURCES);
-    let writes_in = |path: &str| rights::Permissions::from([(path.to_owned(), vec![Permission::Any])]);
-    let folder = FolderSpec { root: Some(crate::world::root("drop")), ..FolderSpec::default() };
-    world.run(Command::PutFolder(Put { name: kept("drop"), expected: WriteCondition::Absent, spec: folder })).unwrap();
-    put_group(&mut world, "a", |group| group.settings.filters.allowed_ip = vec!["10.0.0.0/8".into()]);
-    put_group(&mut world, "b", |group| group.settings.permissions = writes_in("/in"));
-    put_group(&mut world, "c", |group| {
-        group.virtual_folders = group_spec(&["drop"]).virtual_folders;
-        group.settings.permissions = writes_in("/drop");
-    });
-
-    let mut row = UserSpec { permissions: only(Permission::List), ..values(Status::Enabled, "") };
-    row.filters.allowed_ip = vec!["192.0.2.0/24".into()];
-    round(&mut world, row);
-
-    let user = world.state.user(&name("ann")).unwrap();
-    let placed = GROUPS.map(|group| world.state.place_groups(user, groups(group)));
-    assert_eq!(placed, [Err(vec!["allowed_ip"]), Err(vec!["permissions"]), Ok(groups("c"))]);
-
-    // An admin's own address is added to those of the group.
-    round(&mut world, values(Status::Enabled, ""));
-    let filters = Filters { allowed_ip: vec!["192.0.2.1/32".into()], ..Filters::default() };
-    world.update("ann", UserPatch { filters: Some(filters), ..UserPatch::default() }).unwrap();
-    assert_eq!(world.state.place_groups(world.state.user(&name("ann")).unwrap(), groups("a")), Ok(groups("a")));
 }
 
 #[test]

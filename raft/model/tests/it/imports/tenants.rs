@@ -33,7 +33,7 @@ fn filters(entries: Vec<FilePatterns>) -> UserChange {
 
 /// Returns a cluster in which the source has given `first`. The user's group mounts `/m` for listing.
 fn given(way: Way, first: UserSpec) -> World {
-    let mut world = scene();
+    let mut world = scene_at(level::SINGLE_OWNERS);
     folder(&mut world, "payroll", "payroll").unwrap();
     let mounting = group(|group| {
         group.virtual_folders = vec![Mount::new(kept("payroll"), "/m")];
@@ -150,7 +150,7 @@ fn an_operator_who_repeats_the_tenants_value_makes_it_the_limit() {
 #[test]
 fn a_hook_that_seemed_to_repeat_the_tenants_value_revokes_at_its_next_answer() {
     let log_in = |world: &mut World| {
-        let stated = world.state.without_repeated_edits(&stored(world, "ann"), ann(&[List]));
+        let stated = world.state.follow_answer(&stored(world, "ann"), &ann(&[List]), None).given;
         send(world, Way::Directory, stated);
     };
     let mut world = given(Way::Directory, ann(&[List, Download]));

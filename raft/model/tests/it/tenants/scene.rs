@@ -97,7 +97,7 @@ pub fn answer(username: &str, mut spec: UserSpec) -> Command {
     spec.rules.checked_by = "ldap".into();
     let (directory, username) = ("ldap".into(), name(username));
     let answer = DirectoryAnswer { directory, username, expected_revision: None, spec, sealed: None };
-    Command::Directory(DirectoryCommand::Answer(Box::new(answer)))
+    crate::world::answer_write(answer)
 }
 
 pub fn stored(world: &World, username: &str) -> User {

@@ -1,9 +1,9 @@
-//! Follows and revokes lists entry by entry. Each `revoke_` function returns whether `own` had a revoked right.
+//! Revokes from lists entry by entry. Each `revoke_` function returns whether `own` had a revoked right.
 
 use crate::{AccessTime, Cidr, LoginMethods};
 
 /// An entry that allows a range of addresses or times.
-pub(super) trait Range: Clone + PartialEq {
+pub(in crate::apply) trait Range: Clone + PartialEq {
     fn intersection(&self, other: &Self) -> Option<Self>;
 
     fn is_within(&self, ranges: &[Self]) -> bool {
@@ -33,37 +33,8 @@ impl Range for AccessTime {
     }
 }
 
-/// Takes the source's changes to the entries that no admin has edited. `is_same` recognizes two versions of one entry.
-pub(super) fn follow_entries<T: Clone + PartialEq>(
-    own: &mut Vec<T>,
-    last: &[T],
-    now: &[T],
-    is_same: impl Fn(&T, &T) -> bool,
-) {
-    if own.as_slice() == last {
-        *own = now.to_vec();
-        return;
-    }
-
-    let removed_here = Vec::from_iter(last.iter().filter(|entry| !own.contains(entry)).cloned());
-    revoke_granted(own, last, now);
-    for entry in now {
-        if !own.iter().chain(&removed_here).any(|other| is_same(entry, other)) {
-            own.push(entry.clone());
-        }
-    }
-}
-
-/// Follows a list that allows everything while it is empty. A list that an admin has narrowed gains nothing.
-pub(super) fn follow_allowed<T: Range>(own: &mut Vec<T>, last: &[T], now: &[T]) {
-    let is_extended = !last.is_empty() && last.iter().all(|entry| own.contains(entry));
-    if own.as_slice() == last || is_extended && !now.is_empty() {
-        follow_entries(own, last, now, |one, other| one == other);
-    }
-}
-
 /// Revokes from a list in which each entry grants something.
-pub(super) fn revoke_granted<T: PartialEq>(own: &mut Vec<T>, last: &[T], now: &[T]) -> bool {
+pub(in crate::apply) fn revoke_granted<T: PartialEq>(own: &mut Vec<T>, last: &[T], now: &[T]) -> bool {
     let count = own.len();
     own.retain(|entry| now.contains(entry) || !last.contains(entry));
     own.len() != count

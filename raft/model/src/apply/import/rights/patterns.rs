@@ -1,18 +1,11 @@
-//! Follows and revokes file patterns. An entry with allowed patterns allows only those, and ignores its denied ones.
+//! Revokes file patterns. An entry with allowed patterns allows only those, and ignores its denied ones.
 
 use std::collections::BTreeSet;
 
-use super::lists::follow_entries;
 use super::mounts::is_at_or_below;
 use crate::FilePatterns;
 
 const ALL_NAMES: &str = "*";
-
-/// Takes the source's changes to the entries that it had before. A new entry could undo a restriction above it.
-pub(super) fn follow(own: &mut Vec<FilePatterns>, last: &[FilePatterns], now: &[FilePatterns]) {
-    let known = Vec::from_iter(now.iter().filter(|entry| last.iter().any(|other| other.path == entry.path)).cloned());
-    follow_entries(own, last, &known, |one, other| one.path == other.path);
-}
 
 /// Returns whether `own` had a revoked right.
 pub(super) fn revoke(own: &mut Vec<FilePatterns>, last: &[FilePatterns], now: &[FilePatterns]) -> bool {

@@ -1,25 +1,10 @@
-//! Follows and revokes permissions, by path and by operation.
+//! Revokes permissions, by path and by operation.
 
 use std::collections::BTreeSet;
 
 use crate::Permission;
 use crate::apply::narrowing::bits;
 use crate::rights::{Permissions, deciding_entry, is_pattern};
-
-/// Takes the source's changes to unedited entries.
-/// An edited map gains no entry, because that could undo a restriction above it.
-pub(super) fn follow(own: &mut Permissions, last: &Permissions, now: &Permissions) {
-    if super::follow(own, last, now) {
-        return;
-    }
-
-    for (path, given) in last {
-        if own.get(path) == Some(given) {
-            own.remove(path);
-            own.extend(now.get(path).map(|list| (path.clone(), list.clone())));
-        }
-    }
-}
 
 /// Returns whether `own` had a revoked right.
 pub(super) fn revoke(own: &mut Permissions, last: &Permissions, now: &Permissions) -> bool {

@@ -1,42 +1,14 @@
-//! Remembers the source's values when an admin edits an imported user, and changes such a user for an import.
+//! Changes an edited user for an import.
 
+use super::answers::MergedAnswer;
 use super::merge::{Merged, merged};
-use super::secret;
-use crate::apply::{Scope, change_user, status, tenancy, validate};
+use crate::apply::import::secret;
+use crate::apply::{Scope, change_user, status, validate};
 use crate::command::{ImportedUser, UserSecrets};
 use crate::level::{MERGES_IMPORTS, SEPARATE_SOURCES};
 use crate::{
-    CommandOutput, DirectoryUser, ImportedValues, LogIndex, MergedAnswer, Origin, PasswordDigest, Reply, Source, User,
-    UserSpec, Username,
+    CommandOutput, DirectoryUser, ImportedValues, LogIndex, Origin, PasswordDigest, Reply, Source, User, UserSpec,
 };
-
-/// Stores the values of a user who is about to change, if they are still those of the last import.
-pub(in crate::apply) fn before_edit(scope: &mut Scope<'_>, user: &User) {
-    let is_in_step = scope.state.origin(&user.username).is_some_and(|origin| origin.revision == user.revision);
-    let is_stored = scope.state.imported_values.get(&user.username).is_some();
-    if is_in_step && !is_stored && scope.state.feature_level() >= MERGES_IMPORTS {
-        let given = UserSpec { password_hash: None, ..user.spec() };
-        scope.put(ImportedValues { username: user.username.clone(), given });
-    }
-}
-
-/// Runs a step that takes a user's row. The row's revocations then also limit what the user's tenant may return to.
-pub(super) fn revoking(
-    scope: &mut Scope<'_>,
-    username: &Username,
-    step: impl FnOnce(&mut Scope<'_>) -> Reply,
-) -> Reply {
-    let last = scope.get::<ImportedValues>(username);
-    let done = step(scope)?;
-
-    if let Some(now) = scope.get::<ImportedValues>(username) {
-        tenancy::revoke(scope, username, last.as_ref().map(|row| &row.given), &now.given);
-    } else if let Some(user) = scope.get::<User>(username) {
-        // The row has replaced all edits.
-        tenancy::revoke(scope, username, None, &user.spec());
-    }
-    Ok(done)
-}
 
 pub(super) fn merge(
     scope: &mut Scope<'_>,

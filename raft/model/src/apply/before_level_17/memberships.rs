@@ -1,4 +1,4 @@
-//! Joins the groups that an import and a directory give to one user (protocol rule 19.10).
+//! Joins the groups that an import and a directory give to one user.
 //!
 //! Each source's change is merged as a change of the joined list. So a group stays while either source gives it, and
 //! only an admin's entries count as edits.
@@ -7,31 +7,8 @@ use crate::level::{CLEARING_RESETS, SEPARATE_SOURCES};
 use crate::{MappedGroups, MemberOf, Membership, Name, State, User, UserSpec};
 
 impl State {
-    /// Returns the groups of the last answer, if the user's directory is an LDAP server or Tahoe's account server.
-    pub fn mapped_groups(&self, user: &User) -> Option<&MappedGroups> {
-        let share = self.directory_shares.get(&user.username).filter(|_| !user.rules.checked_by.is_empty())?;
-        share.mapped.as_ref()
-    }
-
-    /// Returns the groups that the user's import gives.
-    pub fn imported_memberships(&self, user: &User) -> Vec<MemberOf> {
-        self.last_row(user).map(|row| row.groups).unwrap_or_default()
-    }
-
-    /// Returns the groups that a server gives and the user's import does not. A dump carries them.
-    pub fn groups_only_of_directory(&self, user: &User) -> Option<Vec<MemberOf>> {
-        let mut groups = match self.mapped_groups(user) {
-            Some(mapped) if mapped.has_mappings => mapped.groups.clone(),
-            _ => return None,
-        };
-
-        let imported = self.imported_memberships(user);
-        groups.retain(|one| !has(&imported, &one.group));
-        Some(groups)
-    }
-
     /// Returns the joined groups before and after a server's answer.
-    pub(crate) fn groups_around_answer(&self, user: &User, now: &MappedGroups) -> (Vec<MemberOf>, Vec<MemberOf>) {
+    pub(super) fn groups_around_answer(&self, user: &User, now: &MappedGroups) -> (Vec<MemberOf>, Vec<MemberOf>) {
         let imported = self.imported_memberships(user);
         let last = match (self.mapped_groups(user), self.last_answer(user)) {
             (Some(last), _) => joined(&imported, &last.groups),
@@ -57,7 +34,7 @@ impl State {
     }
 
     /// Returns the groups of a row that replaces its user. Those of the user's directory stay.
-    pub(in crate::apply) fn groups_with_row(&self, user: &User, row: &UserSpec) -> Vec<MemberOf> {
+    pub(super) fn groups_with_row(&self, user: &User, row: &UserSpec) -> Vec<MemberOf> {
         if row.rules.checked_by != user.rules.checked_by {
             return row.groups.clone();
         }
@@ -78,7 +55,7 @@ impl State {
     }
 
     /// Returns the imported groups that an LDAP server's answer has removed at an earlier feature level.
-    pub fn groups_lost_to_directory(&self, user: &User) -> Vec<Name> {
+    pub(super) fn groups_lost_to_directory(&self, user: &User) -> Vec<Name> {
         let Some(answer) = self.last_answer(user).filter(|_| self.has_unrecorded_groups(user)) else {
             return Vec::new();
         };
@@ -96,7 +73,7 @@ impl State {
     }
 
     /// Returns the groups that a reset leaves to a server's next answer. Those that only an import gives stay.
-    pub(in crate::apply) fn mapped_groups_after_reset(&self, user: &User) -> Option<MappedGroups> {
+    pub(super) fn mapped_groups_after_reset(&self, user: &User) -> Option<MappedGroups> {
         let unrecorded = MappedGroups { groups: self.directory_memberships(user), has_mappings: true };
         let is_unrecorded = self.has_unrecorded_groups(user) && !unrecorded.groups.is_empty();
         let last = self.mapped_groups(user).or(is_unrecorded.then_some(&unrecorded))?;

@@ -1,4 +1,4 @@
-//! Hands a user's imported groups to its LDAP server, which can then remove them (protocol rule 19.14).
+//! Hands a user's imported groups to its LDAP server, which can then remove them.
 
 use super::memberships::joined;
 use crate::apply::{Scope, change_user, validate};
@@ -9,19 +9,11 @@ use crate::{
     UserSpec, Username,
 };
 
-/// What becomes of a user's imported groups that its server maps too.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Handover {
-    pub handed: Vec<MemberOf>,
-    /// The groups that stay the import's, each with the fields that are the reason.
-    pub kept: Vec<(Name, Vec<&'static str>)>,
-}
-
 impl State {
     /// Decides which of the groups `mapped` an import can hand to the user's server.
-    pub fn handover(&self, user: &User, mapped: &[Name]) -> Handover {
-        let mut handover = Handover::default();
-        let Some(row) = self.last_row(user) else { return handover };
+    fn handover(&self, user: &User, mapped: &[Name]) -> Vec<MemberOf> {
+        let mut handed = Vec::new();
+        let Some(row) = self.last_row(user) else { return handed };
 
         for one in user.groups.iter().filter(|one| mapped.contains(&one.group)) {
             if row.groups.iter().all(|imported| imported.group != one.group) {
@@ -29,39 +21,16 @@ impl State {
             }
 
             // Two groups can have the same restriction. A check of each group alone would hand over both, and lift it.
-            let all = [&handover.handed[..], std::slice::from_ref(one)].concat();
+            let all = [&handed[..], std::slice::from_ref(one)].concat();
             let mut fields = self.lifted_by_loss(user, std::slice::from_ref(one));
             fields.extend(self.lifted_by_loss(user, &all));
             fields.extend(self.refused_fields(user, &row, &all));
-            fields.sort_unstable();
-            fields.dedup();
 
             if fields.is_empty() {
-                handover.handed = all;
-            } else {
-                handover.kept.push((one.group.clone(), fields));
+                handed = all;
             }
         }
-        handover
-    }
-
-    /// Returns the groups of the user's server whose loss would lift a restriction or move the home.
-    pub fn restricting_mapped_groups(&self, user: &User) -> Vec<MemberOf> {
-        let mapped = self.directory_memberships(user);
-        let mut groups = user.groups.clone();
-        groups.retain(|one| mapped.iter().any(|given| given.group == one.group));
-
-        // Two groups can have the same restriction. Neither would count by itself.
-        let mut lost = Vec::new();
-        groups.retain(|one| {
-            lost.push(one.clone());
-            let restricts = !self.lifted_by_loss(user, &lost).is_empty();
-            if restricts {
-                lost.pop();
-            }
-            restricts
-        });
-        groups
+        handed
     }
 
     fn lifted_by_loss(&self, user: &User, lost: &[MemberOf]) -> Vec<&'static str> {
@@ -88,7 +57,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, source: &Name, username: &Username, m
         return Err(validate::invalid("username", "it is no user of both this source and a directory"));
     }
 
-    let Handover { handed, .. } = scope.state.handover(&user, mapped);
+    let handed = scope.state.handover(&user, mapped);
     if handed.is_empty() {
         return Ok(CommandOutput::Nothing);
     }

@@ -1,15 +1,13 @@
 //! Changes an existing user during an import, as an administrator would, and stores an undo record.
 
-use super::merge::has_key;
-use super::preview::{replacement, spec_to_store};
-use super::round::narrowed;
-use super::{edits, secret};
+use super::edits;
+use crate::apply::import::{disable_created, forget_answers, has_key, narrowed, secret, taken_over};
 use crate::apply::{Scope, change_user, status, validate};
 use crate::command::{ImportedUser, LostCredentials, UserSecrets};
-use crate::level::{ACCOUNTS, IMPORT_REVOCATIONS, KEEPS_EDITS, KEEPS_TAKEN_OVER, SEPARATE_SOURCES};
+use crate::level::{ACCOUNTS, IMPORT_REVOCATIONS, KEEPS_EDITS, SEPARATE_SOURCES};
 use crate::{
-    CommandOutput, ImportState, ImportedValues, LogIndex, Name, Origin, Party, Reply, SealedSecret, Source, State,
-    Status, UndoRecord, User, UserSpec, Username,
+    ClosedBy, CommandOutput, ImportState, ImportedValues, LogIndex, Name, Origin, Party, Refusal, Reply, SealedSecret,
+    Source, State, Status, UndoRecord, User, UserSpec, Username,
 };
 
 pub(super) fn user(
@@ -39,7 +37,7 @@ pub(super) fn user(
     let done = change_user::apply(scope, &user, spec)?;
     status::set(scope, username, closed);
     if owns_users {
-        super::forget_answers(scope, username);
+        forget_answers(scope, username);
     }
     super::placement::row_stored(scope, username, &wanted.spec);
     let last_values = scope.remove::<ImportedValues>(username);
@@ -74,17 +72,6 @@ pub(super) fn user(
     Ok(done)
 }
 
-/// If an earlier import overwrote a manually created user, returns that original record so that an undo can still
-/// restore it. Adds the original password hash if this import is the first to change the password.
-fn taken_over(state: &State, user: &User, standing: &ImportState, keeps_password: bool) -> Option<ImportState> {
-    let origin = state.origin(&user.username).filter(|_| *standing == ImportState::InStep)?;
-    let mut first = origin.before.as_ref()?.made_by_hand()?.clone();
-    if first.kept_password && !keeps_password {
-        (first.spec.password_hash, first.kept_password) = (user.password_hash.clone(), false);
-    }
-    (state.feature_level() >= KEEPS_TAKEN_OVER).then(|| ImportState::TakenOver(Box::new(first)))
-}
-
 pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username, revision: LogIndex) -> Reply {
     let stored = change_user::expect(scope, username, None)?;
     if scope.state.may_take_over(&source.name, &stored) {
@@ -111,22 +98,6 @@ pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username
     let unknown = (spec.password_hash.is_some() && state.feature_level() >= ACCOUNTS).then_some([0; 16]);
     let password = state.origin(username).map_or(unknown, |origin| origin.password);
     user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision, UserSecrets::NONE)
-}
-
-/// Disables a user that a directory has created for a refused row. It stays the directory's until the row is imported.
-fn disable_created(scope: &mut Scope<'_>, mut source: Source, user: &User, revision: LogIndex) -> Reply {
-    let closed = scope.state.closed_by(user);
-    if closed.has(Party::Import) {
-        return Ok(CommandOutput::Nothing);
-    }
-
-    change_user::expect(scope, &user.username, Some(revision))?;
-    let done = change_user::apply(scope, user, UserSpec { status: Status::Disabled, ..user.spec() })?;
-    status::set(scope, &user.username, closed.after(Party::Import, Status::Disabled));
-
-    source.counts.changed += 1;
-    scope.put(source);
-    Ok(done)
 }
 
 pub(super) fn revoke(
@@ -167,4 +138,45 @@ pub(super) fn revoke(
 /// Returns whether a step must leave an admin's values in the user. An owned user's status is no such value.
 fn has_edits(state: &State, source: &Name, user: &User) -> bool {
     state.import_state(source, &user.username) == ImportState::EditedByHand && !state.is_as_imported(user)
+}
+
+/// Returns the values with which a row replaces `user`, and who then keeps the account closed. `spec` has the groups of
+/// the user's server too. An owning source drops those, but opens no account that another party has closed.
+fn replacement(
+    state: &State,
+    source: &Name,
+    user: &User,
+    wanted: &ImportedUser,
+    spec: UserSpec,
+) -> (UserSpec, ClosedBy) {
+    if !state.owns_users(source) {
+        return (spec, ClosedBy::default().after(Party::Import, wanted.spec.status));
+    }
+
+    let closed = state.closed_by(user).after(Party::Import, wanted.spec.status);
+    (UserSpec { status: closed.status(), groups: wanted.spec.groups.clone(), ..spec }, closed)
+}
+
+/// Returns the spec to store for an imported user.
+///
+/// If the password is unchanged at the import source, the stored hash is retained. That hash may have been upgraded
+/// since, and restoring the old one would look like a password change and end the user's sessions.
+fn spec_to_store(state: &State, wanted: &ImportedUser) -> Result<UserSpec, Refusal> {
+    let has_it = |user: &User| {
+        let origin = state.origin(&user.username);
+        origin.is_some_and(|origin| {
+            origin.password == wanted.password && user.own_credential_revision() <= origin.revision
+        })
+    };
+    let stored = state.users.get(&wanted.username);
+
+    let mut spec = wanted.spec.clone();
+    if let Some(user) = stored {
+        spec.groups = state.groups_with_row(user, &spec);
+    }
+    match stored.filter(|user| has_it(user)) {
+        Some(user) => Ok(UserSpec { password_hash: user.password_hash.clone(), ..spec }),
+        None if wanted.password.is_some() == spec.password_hash.is_some() => Ok(spec),
+        None => Err(validate::invalid("password", "a new one needs its hash and its mark")),
+    }
 }

@@ -1,25 +1,17 @@
-//! Keeps a server's groups from lifting the restrictions of an imported user, and the reverse (protocol rule 19.10).
+//! Keeps a server's groups from lifting the restrictions of an imported user, and the reverse.
 //!
 //! Groups add up: a primary group replaces the permissions of `/`, and lists of allowed addresses are joined.
 
 use super::memberships::{as_secondary, joined};
-use super::rights::retained;
 use crate::apply::Scope;
+use crate::apply::import::{leave_out_new_mounts, retained};
 use crate::level::IMPORTED_HOMES;
-use crate::{DirectoryShare, MappedGroups, MemberOf, Membership, Name, State, User, UserSpec, Username};
+use crate::{DirectoryShare, MappedGroups, MemberOf, State, User, UserSpec, Username};
 
 /// The fields in which a group can allow what a row has forbidden.
 const RESTRICTIONS: [&str; 4] = ["permissions", "file_patterns", "allowed_ip", "access_time"];
 
 impl State {
-    /// Returns the groups with which a server's answer is stored, or the fields in which a restriction would be lost.
-    pub fn place_groups(&self, user: &User, groups: Vec<MemberOf>) -> Result<Vec<MemberOf>, Vec<&'static str>> {
-        let Some(row) = self.last_row(user) else { return Ok(groups) };
-
-        let lifted = self.lifted_fields(user, &user.spec(), &row, &groups);
-        if lifted.is_empty() { Ok(self.placed(user, &row, &groups)) } else { Err(lifted) }
-    }
-
     /// Returns a server's groups. Its primary group becomes a secondary one if it would widen the row's permissions,
     /// or move the user to another home.
     pub(super) fn placed(&self, user: &User, row: &UserSpec, mapped: &[MemberOf]) -> Vec<MemberOf> {
@@ -36,15 +28,6 @@ impl State {
         let is_new_home = with_primary.home != without_primary.home && with_primary.home != user.home;
         let moves = is_new_home && self.feature_level() >= IMPORTED_HOMES;
         if widens || moves { secondary } else { mapped.to_vec() }
-    }
-
-    /// Returns the group of a server whose home an imported user has in place of its own.
-    pub fn group_that_replaces_home<'a>(&self, user: &'a User) -> Option<&'a Name> {
-        let primary = user.groups.iter().find(|one| one.membership == Membership::Primary)?;
-        let is_of_server = self.directory_memberships(user).contains(primary);
-        let is_of_row = self.last_row(user)?.groups.contains(primary);
-
-        (is_of_server && !is_of_row && user.home != *user.own_home()).then_some(&primary.group)
     }
 
     /// Returns the fields in which a user with the values `own` would escape a restriction of its row or its server.
@@ -107,17 +90,4 @@ pub(super) fn row_stored(scope: &mut Scope<'_>, username: &Username, row: &UserS
         let mapped = Some(MappedGroups { groups, has_mappings: mapped.has_mappings });
         scope.put(DirectoryShare { mapped, ..DirectoryShare::clone(&share) });
     }
-}
-
-/// Removes the rules for the folders that only `held` mounts. A row says nothing about those.
-pub(super) fn leave_out_new_mounts(held: &mut UserSpec, before: &UserSpec) {
-    let mut new = held.rules.mounts.clone();
-    new.retain(|mount| !before.rules.mounts.contains(mount));
-
-    let is_in_new = |path: &str| {
-        let mut rests = new.iter().filter_map(|mount| path.strip_prefix(mount.virtual_path.as_str()));
-        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    held.permissions.retain(|path, _| !is_in_new(path) || before.permissions.contains_key(path));
-    held.rules.file_patterns.retain(|one| !is_in_new(&one.path) || before.rules.file_patterns.contains(one));
 }

@@ -1,8 +1,8 @@
-//! Hands a user's edited fields back to its directory (protocol rule 19.15).
+//! Hands a user's edited fields back to its directory.
 //!
 //! The next answer replaces only the fields that the directory sets. So the reset itself clears the edits that grant.
 
-use super::remember;
+use crate::apply::directory::remember;
 use crate::apply::{Scope, change_user, import, status, validate};
 use crate::event::EventKind;
 use crate::level::{CLEARING_RESETS, SEPARATE_SOURCES};
@@ -21,13 +21,6 @@ const FIELDS: [fn(&mut UserSpec, &UserSpec); 8] = [
     |to, from| to.download_bandwidth = from.download_bandwidth,
 ];
 
-/// A user's own values after a reset.
-pub struct ResetValues {
-    pub spec: UserSpec,
-    /// The fields in force that the remaining edits restrict.
-    pub restricted: Vec<&'static str>,
-}
-
 pub(super) fn apply(scope: &mut Scope<'_>, username: &Username) -> Reply {
     let mut user = change_user::expect(scope, username, None)?;
     if user.rules.checked_by.is_empty() {
@@ -39,7 +32,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, username: &Username) -> Reply {
     let credentials = scope.state.last_answer(&user).map(|row| row.credentials.clone()).unwrap_or_default();
 
     let mut done = CommandOutput::Revision(scope.index);
-    let ResetValues { spec, .. } = scope.state.values_after_reset(&user);
+    let spec = scope.state.values_after_reset(&user);
     if spec != user.spec() {
         done = change_user::apply(scope, &user, spec)?;
         user = change_user::expect(scope, username, None)?;
@@ -77,11 +70,11 @@ fn hand_over(scope: &mut Scope<'_>, user: &User) {
 
 impl State {
     /// Returns the user's own values without the edits that grant.
-    pub fn values_after_reset(&self, user: &User) -> ResetValues {
+    fn values_after_reset(&self, user: &User) -> UserSpec {
         let mut spec = user.spec();
         let base = match self.values_without_edits(user) {
             Some(base) if self.feature_level() >= CLEARING_RESETS => base,
-            _ => return ResetValues { spec, restricted: Vec::new() },
+            _ => return spec,
         };
 
         for one in user.groups.iter().filter(|one| !base.groups.contains(one)) {
@@ -110,9 +103,7 @@ impl State {
         let allowed = self.with_inherited(user, base.clone());
         let mut spec = UserSpec { groups, ..import::narrowed(spec, &held, &allowed) };
         spec.public_keys.retain(|line| import::has_key(&base.public_keys, line));
-
-        let restricted = self.lifted_by(user, &spec, &base);
-        ResetValues { spec, restricted }
+        spec
     }
 
     /// Applies `clear` if that takes a right away, lifts no restriction, and leaves valid values.
