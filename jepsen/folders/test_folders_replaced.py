@@ -16,7 +16,7 @@ def rotate(folder):
 def test_a_session_follows_a_rotated_directory(kind, cluster):
     if "home" in kind:
         store = cluster.files if kind == "home" else cluster.vault
-        user = FtpUser(cluster, store, permissions={"/": ["*"], "/other": ["list"]})
+        user = FtpUser(cluster, store, permissions={"/": ["*"], "/other*": ["list"]})
         at, folder = "", store.folder / user.place
     else:
         share, subpath = Share(cluster), "in" if kind == "subpath" else ""

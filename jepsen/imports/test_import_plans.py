@@ -85,7 +85,9 @@ PRESETS = pytest.mark.parametrize(
 
 
 @PRESETS
-def test_a_preset_refuses_an_empty_cell_until_its_meaning_is_given(cluster, plan, tmp_path, preset, column, cell, meaning):
+def test_a_preset_refuses_an_empty_cell_until_its_meaning_is_given(
+    cluster, plan, tmp_path, preset, column, cell, meaning
+):
     rows = [{"userid": f"{preset}-filled", column: cell}, {"userid": f"{preset}-empty", column: ""}]
     words = [*new_table(tmp_path, rows), f"--preset={preset}", f"--home=/old={cluster.files.folder}"]
 
@@ -117,7 +119,9 @@ def test_a_round_suspends_users_with_an_empty_cell_and_revokes_for_the_others(
     assert is_allowed(cluster, empty)
 
 
-@pytest.mark.parametrize("answer", ["--harmless=cancelled_at", "--without=cancelled_at", "--field=deleted=cancelled_at"])
+@pytest.mark.parametrize(
+    "answer", ["--harmless=cancelled_at", "--without=cancelled_at", "--field=deleted=cancelled_at"]
+)
 def test_a_first_plan_stops_at_an_unused_column(cluster, plan, tmp_path, answer):
     rows = [{"id": 1, "login": "stays", "cancelled_at": ""}, {"id": 2, "login": "left", "cancelled_at": "2020-02-03"}]
     words = as_csv(tmp_path, [row | {"fax": ""} for row in rows])

@@ -289,7 +289,14 @@ def test_no_column_is_dropped_in_silence_and_no_secret_is_shown(cluster, plan, t
 
 def test_a_name_that_suggests_a_secret_hides_words_and_dates(plan, tmp_path):
     rows = [
-        {"login": f"s{at}", "password": "", "ftppass": word, "pwd2": word, "secret_answer": "12.03.1980", "estado": word}
+        {
+            "login": f"s{at}",
+            "password": "",
+            "ftppass": word,
+            "pwd2": word,
+            "secret_answer": "12.03.1980",
+            "estado": word,
+        }
         for at, word in enumerate(["Sommer", "Sommer", "Tiger"])
     ]
     assert re.findall(r'(\w+): "', plan(*as_csv(tmp_path, rows), code=4).stderr) == ["estado"]

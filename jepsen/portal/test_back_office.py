@@ -161,7 +161,7 @@ def test_a_folder_names_the_files_that_are_collected_and_is_watched_only_for_tho
     user = user_with(permissions={"/": ["*"], "/out": ["list", "download"]})
     Automation(user, f"--name *.csv --move-to folder:{Share(user.cluster).name} --after 1h")
     browser = user.browser()
-    (user.home / "out").mkdir()
+    (user.home / "out").mkdir(exist_ok=True)
 
     assert "Files named *.csv are collected" in words(browser.get("/browse/").text)
     assert "collected" not in browser.get("/browse/out").text

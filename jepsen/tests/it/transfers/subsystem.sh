@@ -24,7 +24,7 @@ curl -sS --fail-with-body -H "Authorization: Bearer $FLOTILLA_TOKEN" --json @dum
 refused 'add -p' flotilla startsubsys -c .
 refused 'add -p' flotilla startsubsys -c node2 --config-file conf.d/test.toml --log-utc-time
 refused "not Flotilla's" flotilla startsubsys -c . --config-file dump -p
-sftp n9 'mkdir test' 'put f test/f' 'put f '{2,3,4,5}; cmp f "$FILES/mapped/test/f"
+sftp n9 '-mkdir test' 'put f test/f' 'put f '{2,3,4,5}; cmp f "$FILES/mapped/test/f"
 refused denied sftp n9 'get test/f back'
 fails sftp n9 'put f 6'
 sftp n9 'rm 5'

@@ -19,11 +19,17 @@ pub fn rules(entries: &[(&str, &[Permission])]) -> BTreeMap<String, Vec<Permissi
 pub async fn with_rights(entries: &[(&str, &[Permission])]) -> (House, AdmittedSession) {
     let house = House::build().await;
     house.create("demo", |user| user.permissions = rules(entries));
+    let admitted = house.session("demo").await;
+
+    // The first login has made the entries' folders. Tests need those names absent, or put other things there.
+    for made in std::fs::read_dir(house.path("demo")).unwrap() {
+        std::fs::remove_dir_all(made.unwrap().path()).unwrap();
+    }
+
     std::fs::create_dir_all(house.path("demo/open")).unwrap();
     std::fs::create_dir_all(house.path("demo/shut")).unwrap();
     std::fs::write(house.path("demo/open/file"), "o").unwrap();
     std::fs::write(house.path("demo/shut/file"), "s").unwrap();
-    let admitted = house.session("demo").await;
     (house, admitted)
 }
 
