@@ -199,7 +199,8 @@ def test_a_session_begins_in_pure_ftpds_start_folder_also_after_an_earlier_round
     plan(*words, "--without=filters.start_directory")
     assert not cluster.get("users/starter")["filters"].get("start_directory")
 
-    plan(*words)
+    plan(*words[:-1], "--plan", tmp_path / "wider.plan")
+    cluster.cli("import", "apply", tmp_path / "wider.plan")
     client = SftpClient.log_in(cluster.ports[0], "starter", password=PASSWORD)
     client.write("order.csv", b"1")
     client.leave()

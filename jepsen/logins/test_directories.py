@@ -59,6 +59,13 @@ def name(nodes):
 
 
 @pytest.fixture
+def source(nodes, name):
+    """A directory creates no user while an import names it, so each test retires its own."""
+    yield name
+    nodes.cli("import", "unfollow", name, "--force")
+
+
+@pytest.fixture
 def other_key(tmp_path):
     run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / "other")
     return tmp_path / "other"
@@ -357,7 +364,7 @@ def test_a_key_that_an_admin_has_removed_stays_out_although_the_hook_gives_it(no
 
 
 @pytest.mark.parametrize("exempt_by", ["user", "group", "other hook"])
-def test_an_imported_user_stays_exempt_from_its_hook(nodes, name, tmp_path, exempt_by):
+def test_an_imported_user_stays_exempt_from_its_hook(nodes, name, source, tmp_path, exempt_by):
     flag = "pre_login_disabled" if exempt_by == "other hook" else "external_auth_disabled"
     exemption = {"filters": {"hooks": {flag: True}}}
     group = {"name": name, "user_settings": exemption if exempt_by == "group" else {}}
@@ -366,14 +373,14 @@ def test_an_imported_user_stays_exempt_from_its_hook(nodes, name, tmp_path, exem
     dump.write_text(json.dumps({"groups": [group], "users": [user if exempt_by == "group" else user | exemption]}))
     nodes.answer("auth", name, lambda asked: whole(name) if asked["password"] == "of the hook" else {"username": ""})
 
-    options = ["--source", name, "--plan", tmp_path / "plan", "--checked-by", "auth", "--apply"]
+    options = ["--source", source, "--plan", tmp_path / "plan", "--checked-by", "auth", "--apply"]
     nodes.cli("import", "sftpgo", dump, *options)
 
     expected = [REFUSED, ACCEPTED] if exempt_by == "other hook" else [ACCEPTED, REFUSED]
     assert [attempt(nodes, name), attempt(nodes, name, "of the hook")] == expected
 
 
-def test_an_exempt_row_takes_its_user_from_the_hook_that_has_created_it(nodes, name, tmp_path):
+def test_an_exempt_row_takes_its_user_from_the_hook_that_has_created_it(nodes, name, source, tmp_path):
     given = whole(name, public_keys=[nodes.public_key], permissions={"/": ["*"], "/in": ["*"]})
     nodes.answer("auth", name, lambda asked: given if asked["password"] == "of the hook" else {"username": ""})
     assert attempt(nodes, name, "of the hook") == ACCEPTED
@@ -381,30 +388,30 @@ def test_an_exempt_row_takes_its_user_from_the_hook_that_has_created_it(nodes, n
     row = whole(name, password=PASSWORD_HASH, home_dir=str(nodes.homes / name), permissions={"/": ["list"]})
     dump = tmp_path / "dump.json"
     dump.write_text(json.dumps({"users": [row | {"filters": {"hooks": {"external_auth_disabled": True}}}]}))
-    options = ["--source", name, "--plan", tmp_path / "plan", "--checked-by", "auth", "--apply"]
-    nodes.cli("import", "sftpgo", dump, *options)
+    options = ["--source", source, "--plan", tmp_path / "plan", "--checked-by", "auth", "--apply"]
+    pytest.raises(CommandFailed, nodes.cli, "import", "sftpgo", dump, *options).match("Name it in --overwrite")
+    nodes.cli("import", "sftpgo", dump, *options, "--overwrite", name)
 
     assert [attempt(nodes, name), attempt(nodes, name, "of the hook")] == [ACCEPTED, REFUSED]
     user = nodes.get(f"users/{name}")
     assert user["permissions"] == {"/": ["list"]} and not user.get("public_keys")
 
 
-def test_a_later_exemption_suspends_the_user_until_the_hooks_rights_are_dropped(nodes, name, tmp_path):
+def test_a_later_exemption_leaves_the_user_only_its_row(nodes, name, source, tmp_path):
     user = whole(name, password=PASSWORD_HASH, home_dir=str(nodes.homes / name), permissions={"/": ["list"]})
     other = whole(name + "-other", home_dir=str(nodes.homes / f"{name}-other"))
     nodes.answer("auth", name, lambda asked: whole(name) if asked["password"] == "of the hook" else {"username": ""})
 
-    def logins_after_import(*words):
+    def logins_after_import():
         dump = tmp_path / "dump.json"
         dump.write_text(json.dumps({"users": [user, other]}))
-        options = ["--source", name, "--plan", tmp_path / "plan", "--checked-by", "auth", "--skip-refused", "--apply"]
-        nodes.cli("import", "sftpgo", dump, *options, *words)
+        options = ["--source", source, "--plan", tmp_path / "plan", "--checked-by", "auth", "--skip-refused", "--apply"]
+        nodes.cli("import", "sftpgo", dump, *options)
         return [attempt(nodes, name), attempt(nodes, name, "of the hook")]
 
     assert logins_after_import() == [REFUSED, ACCEPTED]
     user["filters"] = {"hooks": {"external_auth_disabled": True, "check_password_disabled": True}}
-    assert logins_after_import() == [REFUSED, REFUSED]
-    assert logins_after_import("--overwrite", name) == [ACCEPTED, REFUSED]
+    assert logins_after_import() == [ACCEPTED, REFUSED]
     assert nodes.get(f"users/{name}")["permissions"] == {"/": ["list"]}
 
 

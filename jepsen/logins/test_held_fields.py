@@ -119,7 +119,7 @@ def test_a_new_row_of_a_former_name_inherits_nothing(node, name, case):
     plan = node.imports(name, [row, stays], "--apply", *["--same-user", name] * (case == "same user"))
 
     is_same = case.startswith("same")
-    assert ("new user" in line_of(plan, name)) != is_same and node.show(name)["status"] == "enabled"
+    assert ("is a new user" in plan) != is_same and node.show(name)["status"] == 1
     assert [attempt(node, name, OTHER_PASSWORD) == ACCEPTED, node.admits_key(name), bool(node.groups(name))] == [is_same] * 3
 
 

@@ -89,7 +89,7 @@ def test_a_retired_source_hands_over_its_users_unless_that_lifts_a_limit_or_move
     node.command("user", "take-over", limited)
     node.command("directory", "reset", moved)
     assert attempt(node, limited) == attempt(node, moved) == ACCEPTED
-    assert [node.groups(user) for user in [limited, moved]] == [["office"], ["team"]]
+    assert [node.groups(user) for user in [limited, moved]] == [["office"], ["partners", "team"]]
 
 
 def test_a_round_leaves_a_later_user_of_a_deleted_rows_name(node, name):

@@ -232,6 +232,7 @@ def test_a_hook_that_cannot_be_asked_again_ends_the_sessions_of_a_refused_user(n
     soon(lambda: not has_session())
 
     account.fields["filters"] = {}
+    node.cli("directory", "reset", account.name)
     assert account.log_in() == ACCEPTED
 
 
@@ -254,18 +255,21 @@ def test_ldap_revokes_what_an_admin_gave_first(node, has_other_edits):
     def change_in_ldap(verb):
         modify(node.ldap, "cn=group,o=test", verb, "member", account.dn)
         modify(node.ldap, account.dn, verb, "description", node.public_key)
-        assert account.log_in() == ACCEPTED
+        return account.log_in()
 
-    change_in_ldap("delete")
+    assert change_in_ldap("delete") == ACCEPTED
     ok(node.rest("PUT", path, node.get(path) | granted))
     if has_other_edits:
         account.edit_here()
-    change_in_ldap("add")
-    change_in_ldap("delete")
+        assert change_in_ldap("add") == REFUSED and "held here" in node.get(path)["lockout"]
+        node.cli("directory", "reset", account.name)
+    else:
+        assert change_in_ldap("add") == ACCEPTED
+    assert change_in_ldap("delete") == ACCEPTED
 
     user = node.get(path)
-    assert {one["name"] for one in user["groups"]} == {"portal", "certificates", *["extra"] * has_other_edits}
-    assert len(user.get("public_keys", [])) == has_other_edits
+    assert {one["name"] for one in user["groups"]} == {"portal", "certificates"}
+    assert not user.get("public_keys")
 
 
 def test_a_hook_closes_an_account_again_that_an_admin_has_enabled(node):
@@ -309,17 +313,17 @@ def set_permissions(node, account, permissions):
     ok(node.rest("PUT", path, node.get(path) | {"permissions": {"/": ["*"]} | permissions}))
 
 
-def test_a_user_is_refused_while_an_edit_hides_a_new_groups_restriction(node, stack):
-    account = InLdap(node)
+def test_a_user_is_suspended_while_a_held_field_hides_a_new_groups_restriction(node, stack):
+    account = ByPreLogin(node)
     set_permissions(node, account, {"/share": ["list", "download"]})
     has_session = WAYS["session by key"].prepare(account, stack)
 
-    account.revoke("permission")
+    account.groups.append("permission")
     assert account.log_in() == REFUSED
-    assert "(permissions): remove it from the user" in reason(node, account.name)
+    assert "permissions: held here" in node.get(f"users/{account.name}")["lockout"]
     soon(lambda: not has_session(), RECHECK_WAIT)
 
-    set_permissions(node, account, {})
+    node.cli("directory", "reset", account.name)
     assert account.log_in() == ACCEPTED
     set_permissions(node, account, {"/share": ["list", "download"]})
     assert WAYS["session by key"].prepare(account, stack)()
@@ -333,7 +337,9 @@ def test_an_edit_that_hides_a_restriction_does_not_keep_the_account_open(node):
     for status in [0, 1]:
         account.fields["status"] = status
         assert account.log_in() == REFUSED
-        assert node.get(f"users/{account.name}")["status"] == 0
+        assert node.get(f"users/{account.name}")["status"] == status
+
+    assert "held here" in node.get(f"users/{account.name}")["lockout"]
 
 
 def test_a_hook_that_needs_a_credential_gives_short_logins_and_no_links(node, stack):

@@ -20,9 +20,11 @@ impl Service {
             return HeldFields { writer: format!("the import {source}"), fields: state.held_fields(source, user) };
         }
 
-        let directory = self.directories_for(Some(user)).into_iter().next().filter(|_| state.directory_writes(user));
-        let Some(directory) = directory else { return HeldFields::default() };
+        if !state.directory_writes(user) {
+            return HeldFields::default();
+        }
 
+        let Some(directory) = self.directories_for(Some(user)).into_iter().next() else { return HeldFields::default() };
         let fields = state.held_from_directory(user, directory.written_fields());
         HeldFields { writer: format!("the directory {}", directory.name()), fields }
     }

@@ -107,8 +107,8 @@ impl Round<'_> {
             let why = format!("names a user whom directory {directory:.64} is to check: it waits for the next round");
             return Ok(self.bounds.refused(&why));
         }
-        if let Some(why) =
-            self.state.why_not_created(&self.bounds.name, self.username()).filter(|_| self.user.is_none())
+        if self.user.is_none()
+            && let Some(why) = self.state.why_not_created(&self.bounds.name, self.username())
         {
             return Ok(self.bounds.refused(&why));
         }
@@ -153,7 +153,7 @@ impl Round<'_> {
         let mut suspension = None;
         if let Some(user) = self.user {
             let gives_groups = followed.mapped.as_ref().is_some_and(|mapped| mapped.has_mappings);
-            if let Some(why) = self.state.dispute_of_first_groups(user, &answer.groups).filter(|_| gives_groups) {
+            if gives_groups && let Some(why) = self.state.dispute_of_first_groups(user, &answer.groups) {
                 return Ok(self.suspend(user, &why, None).await?.unwrap_or(DirectoryVerdict::Accepted(unsaved)));
             }
 

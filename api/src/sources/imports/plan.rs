@@ -63,7 +63,7 @@ pub(crate) fn verdict(
 
     let previewed = state.preview_import(source, (row, secrets), mode, WallTime(wall_ms()))?;
     let own = previewed.as_ref().map_or(&row.spec, |(outcome, _)| &outcome.spec);
-    if let Some(why) = tenant_conflict(state, source, &row.username, own).filter(|_| !overwrites) {
+    if !overwrites && let Some(why) = tenant_conflict(state, source, &row.username, own) {
         return Ok((Verdict::Conflict(why), None));
     }
 

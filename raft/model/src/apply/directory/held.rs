@@ -49,6 +49,11 @@ impl State {
         is_handed && !user.rules.checked_by.is_empty()
     }
 
+    /// Returns whether LDAP or Tahoe has answered for a user, and no hook.
+    pub fn is_of_server(&self, user: &User) -> bool {
+        self.mapped_groups(user).is_some() || self.linked_entry(&user.rules.checked_by, &user.username).is_some()
+    }
+
     /// Returns why a directory must not create a user. The text continues "directory NAME".
     pub fn why_not_created(&self, directory: &str, username: &Username) -> Option<String> {
         let mut sources = self.sources().map(|source| &source.name);
@@ -172,7 +177,10 @@ impl State {
 
     /// Returns whether an imported user has values from its directory, or would have got them at an earlier level.
     pub fn is_mixed(&self, user: &User) -> bool {
-        let Some(source) = self.source_of(user).filter(|_| !user.rules.checked_by.is_empty()) else { return false };
+        let Some(source) = self.source_of(user) else { return false };
+        if user.rules.checked_by.is_empty() {
+            return false;
+        }
         if self.last_answer(user).is_some() || self.mapped_groups(user).is_some() {
             return true;
         }

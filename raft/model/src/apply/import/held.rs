@@ -3,7 +3,9 @@
 use crate::apply::Scope;
 use crate::level::MERGES_IMPORTS;
 use crate::record::session::key_text;
-use crate::{ByField, Followed, ImportedValues, Marks, Name, SealedSecret, State, User, UserMarks, UserSpec, Username};
+use crate::{
+    ByField, Followed, ImportedValues, Marks, Name, Origin, SealedSecret, State, User, UserMarks, UserSpec, Username,
+};
 
 /// Stores the values of a user who is about to change, if they are still those of the last import.
 pub(in crate::apply) fn before_edit(scope: &mut Scope<'_>, user: &User) {
@@ -40,8 +42,12 @@ impl State {
 
     /// Returns the source that has imported this very user.
     pub fn source_of(&self, user: &User) -> Option<&Name> {
-        let source = &self.origin(&user.username)?.source;
-        self.follows_source(source, &user.username).then_some(source)
+        self.origin_of(user).map(|origin| &origin.source)
+    }
+
+    pub(super) fn origin_of(&self, user: &User) -> Option<&Origin> {
+        let origin = self.origin(&user.username)?;
+        self.follows_source(&origin.source, &user.username).then_some(origin)
     }
 
     /// Returns whether the lookup of `source` has created a user, and no round has stored it yet.
@@ -68,8 +74,8 @@ impl State {
             return self.last_row(user);
         }
 
-        let answer = self.directory_users.get(&user.username).filter(|_| self.is_looked_up(source, user))?;
-        Some(answer.given.clone())
+        let answer = self.directory_users.get(&user.username)?;
+        self.is_looked_up(source, user).then(|| answer.given.clone())
     }
 
     pub fn marks(&self, user: &User) -> Marks {
@@ -77,7 +83,7 @@ impl State {
             return row.marks.clone();
         }
 
-        let Some(origin) = self.origin(&user.username).filter(|_| self.source_of(user).is_some()) else {
+        let Some(origin) = self.origin_of(user) else {
             let given = self.directory_users.get(&user.username).and_then(|row| row.given.password_hash.as_ref());
             return Marks { has_own_password: user.password_hash.as_ref() != given, ..Marks::default() };
         };
@@ -103,8 +109,7 @@ impl State {
             return true;
         }
 
-        let is_of_server =
-            self.mapped_groups(user).is_some() || self.linked_entry(&user.rules.checked_by, &user.username).is_some();
+        let is_of_server = self.is_of_server(user);
         match field {
             _ if user.rules.checked_by.is_empty() => false,
             "groups" if is_of_server => !self.leftovers(user).groups.is_empty(),

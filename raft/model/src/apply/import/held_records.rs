@@ -8,8 +8,11 @@ use crate::{
 
 /// Stores the values of a folder or a list entry that is about to change, if they are still those of the last import.
 pub(in crate::apply) fn before_record_change(scope: &mut Scope<'_>, key: &RecordKey, is_removed: bool) {
-    let Some(origin) = scope.get::<RecordOrigin>(key).filter(|_| scope.state.has_field_writers()) else { return };
+    if !scope.state.has_field_writers() {
+        return;
+    }
 
+    let Some(origin) = scope.get::<RecordOrigin>(key) else { return };
     if is_removed {
         scope.remove::<GivenRecord>(key);
     } else if let Some((given, _)) = scope.state.stored(key).filter(|(_, revision)| *revision == origin.revision) {

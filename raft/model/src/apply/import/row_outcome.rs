@@ -127,7 +127,8 @@ impl State {
         let has_answers = self.directory_users.get(&user.username).is_some();
         let ends_answers = has_answers && (overwrites || user.rules.checked_by.is_empty());
 
-        let is_known = known.is_some_and(|known| known == given) && digest == last_digest;
+        let is_known =
+            known.is_some_and(|known| UserSpec { password_hash: None, ..known } == given) && digest == last_digest;
         let is_marked = marks == old_marks || !self.has_field_writers();
         let is_same = values == user.spec() && closed == self.closed_by(user) && !has_new_password && !takes_store;
         let is_settled = !(overwrites && has_answers || mode == Some(RowMode::Overwrites) && self.is_mixed(user));
@@ -151,7 +152,7 @@ impl State {
 
     /// Returns the digest of the password in the user's last row.
     fn last_digest(&self, user: &User, change: RowChange<'_>) -> Option<PasswordDigest> {
-        if let Some(origin) = self.origin(&user.username).filter(|_| self.source_of(user).is_some()) {
+        if let Some(origin) = self.origin_of(user) {
             return origin.password;
         }
 

@@ -10,6 +10,8 @@ enum Way {
     RefusedRow,
     Overwrite,
     Directory,
+    /// A row from the level on at which fields are held.
+    Write,
 }
 
 fn ann(in_mount: &[Permission]) -> UserSpec {
@@ -42,7 +44,8 @@ fn given(way: Way, first: UserSpec) -> World {
     save(&mut world, "main", mounting).unwrap();
 
     if way == Way::Directory {
-        world.run(answer("ann", first)).unwrap();
+        let Command::Directory(write) = answer("ann", first) else { unreachable!() };
+        world.run(Command::Directory(world.state.directory_command(write))).unwrap();
     } else {
         world.import(&["ann"], Vec::new());
         send(&mut world, Way::Overwrite, first);
@@ -62,6 +65,11 @@ fn send(world: &mut World, way: Way, mut spec: UserSpec) {
             RunStep::Narrow { username, revision, revoked: LostCredentials::default(), row: spec.into() }
         }
         Way::Overwrite => RunStep::Change { user, revision },
+        Way::Write => {
+            world.run(Command::RaiseFeatureLevel(level::FIELD_WRITERS)).unwrap();
+            let secrets = UserSecrets::NONE.clone();
+            RunStep::Write(RowWrite { user: *user, revision, secrets, mode: RowMode::KeepsHeld }.into())
+        }
         Way::Directory => {
             spec.rules.checked_by = "ldap".into();
             let expected_revision = Some(revision);
@@ -79,7 +87,7 @@ fn send(world: &mut World, way: Way, mut spec: UserSpec) {
 
 #[test]
 fn a_permission_stays_revoked_if_the_tenant_has_taken_it_away_first() {
-    for way in [Way::Merge, Way::RefusedRow, Way::Overwrite, Way::Directory] {
+    for way in [Way::Merge, Way::RefusedRow, Way::Overwrite, Way::Directory, Way::Write] {
         let mut world = given(way, ann(&[List, Download]));
         by_east(&mut world, allows(&[List])).unwrap();
 
