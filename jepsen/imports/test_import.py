@@ -172,8 +172,8 @@ def test_a_group_follows_the_source_and_keeps_an_admins_edits(cluster, old):
         old.apply()
     assert old.stored() == [f"users/{ann}", f"groups/{staff['name']}"]
     plan = old.plan()
-    assert "keeps what was edited here: user_settings.max_sessions" in plan["group:staff"]
-    assert plan["bob"].startswith("create")
+    assert "permissions: held here, and changed at the source" in plan["group:staff"]
+    assert [plan[name].split(":")[0] for name in ["ann", "bob", "other"]] == ["suspend", "conflict", "create"]
     old.move_in("--overwrite", f"group:{staff['name']}")
     old.undo("--all")
     assert old.stored() == []

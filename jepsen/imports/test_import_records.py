@@ -10,7 +10,6 @@ from sftpgo_source import Sftpgo, mount
 from support.cluster import PROGRAM, Client
 from support.ftp_clients import PASSWORD
 from support.ftp_cluster import PASSWORD_HASH, FtpCluster
-from support.processes import CommandFailed
 from support.servers import ok
 
 SAFE, BLOCK = 1, 2
@@ -98,11 +97,11 @@ def test_a_safe_range_stays_if_it_is_not_the_sources_or_the_lists_were_not_read(
         assert safe_ranges(node, "192.0.2.") == everything
 
     old.dump["ip_lists"] = [entry("192.0.2.16/30", BLOCK) | {"description": "too long" * 100}]
-    assert "edited here" in old.plan("--apply")["ip_list_entry:192.0.2.12/30"]
-    assert safe_ranges(node, "192.0.2.") == {"192.0.2.0/30", "192.0.2.4/30", "192.0.2.12/30"}
+    assert "no longer safe" in old.plan("--apply")["ip_list_entry:192.0.2.12/30"]
+    assert safe_ranges(node, "192.0.2.") == {"192.0.2.0/30", "192.0.2.4/30"}
 
 
-def test_a_changed_held_field_of_a_list_entry_fails_the_import_after_its_revocations(node, old):
+def test_a_changed_held_field_refuses_a_list_entry_and_delays_no_revocation(node, old):
     ann = old.user("ann")
     old.user("other")
     old.dump["ip_lists"] = [entry("198.51.100.8/30", BLOCK)]
@@ -111,7 +110,7 @@ def test_a_changed_held_field_of_a_list_entry_fails_the_import_after_its_revocat
 
     old.dump["ip_lists"][0]["description"] = "changed"
     old.dump["users"][0]["status"] = 0
-    pytest.raises(CommandFailed, old.plan, "--apply").match("held here")
+    assert old.plan("--apply")["ip_list_entry:198.51.100.8/30"].startswith("refused: description: held here")
     assert node.get(f"users/{ann}")["status"] == 0
 
     old.plan("--apply", "--overwrite", "ip_list_entry:198.51.100.8/30")
@@ -159,7 +158,7 @@ def test_a_role_of_flotillas_own_dump_has_its_ceilings(node, old):
     assert role.items() <= node.get(f"roles/{old.name}").items()
 
 
-def test_a_reset_warns_that_the_source_may_replace_the_password(node, old, tmp_path):
+def test_a_reset_warns_that_the_password_is_held(node, old, tmp_path):
     imported, own = old.user("ann", password=PASSWORD_HASH), node.record(password=PASSWORD_HASH)
     old.move_in()
     ok(node.rest("POST", "users", own))
@@ -168,9 +167,9 @@ def test_a_reset_warns_that_the_source_may_replace_the_password(node, old, tmp_p
     def warns(name):
         connection = ["--endpoint", node.admins[0], "--token-file", node.folder / "admin.token"]
         line = [PROGRAM, "user", "passwd", name, "--password-file", tmp_path / "password", *connection]
-        return "still imported" in subprocess.run(line, capture_output=True, text=True, check=True).stderr
+        return "is now held" in subprocess.run(line, capture_output=True, text=True, check=True).stderr
 
     assert [warns(imported), warns(own["username"])] == [True, False]
     record = node.get(f"users/{imported}")
-    assert "still imported" not in ok(node.rest("PUT", f"users/{imported}", record | {"email": "a@example.org"})).text
-    assert "still imported" in ok(node.rest("PUT", f"users/{imported}", record | {"password": "another long one"})).text
+    answer = ok(node.rest("PUT", f"users/{imported}", record | {"email": "a@example.org"})).text
+    assert "email: this value is now held" in answer and "password" not in answer

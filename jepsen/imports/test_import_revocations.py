@@ -277,6 +277,17 @@ def test_a_member_is_kept_out_before_the_group_that_it_leaves_gets_wider(node, o
     assert [node.client(ann).listdir(), client.listdir()] == [[], ["one"]]
 
 
+def test_a_field_that_leaves_the_mapping_lifts_no_restriction_before_a_plan(node, old):
+    ann = old.user("ann", filters={"denied_protocols": ["FTP"]})
+    old.move_in()
+    before = rights_here(node, ann)
+
+    old.dump["users"][-1]["filters"]["allowed_ip"] = ["127.0.0.1/32", "127.0.0.3/32"]
+    pytest.raises(CommandFailed, old.plan, "--apply", "--without=filters.denied_protocols").match("no longer writes")
+
+    assert rights_here(node, ann) == before - {("address", "127.0.0.4")}
+
+
 def test_rights_that_sftpgo_lacks_stay_in_a_group_without_former_values(node, old):
     staff = old.group("staff")
     ann = old.user("ann", staff)
@@ -363,7 +374,7 @@ def test_a_groups_new_entry_gives_nothing_that_a_refused_row_denies(node, old, r
 @pytest.mark.parametrize("case", ["later round", "same round", "edited group"])
 def test_a_user_who_returns_keeps_no_right_that_its_group_has_lost(node, old, case):
     staff = old.group("staff", permissions={"/in": ["*"]})
-    ann, bob = old.user("ann", staff), old.user("bob", staff)
+    ann, bob = (old.user(name, staff, created_at=1_000) for name in ["ann", "bob"])
     rows = old.dump["users"]
     old.move_in()
     edit(node, rows[1], lambda stored: stored["permissions"].update({"/in": ["upload"]}))

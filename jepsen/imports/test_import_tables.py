@@ -422,7 +422,8 @@ def test_sftpgos_web_access_is_named_and_never_widened(cluster, tmp_path, has_da
         old.user(f"member{at}", old.group(f"g{at}", filters=filters))
 
     def admitted(*words):
-        old.move_in(*words)
+        old.plan(*words)
+        old.apply()
         return [one["username"] for one in old.dump["users"] if logs_in(cluster, one["username"], SFTPGO_PASSWORD)]
 
     def may_share(name):

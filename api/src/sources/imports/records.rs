@@ -85,7 +85,7 @@ impl Importer<'_> {
         if !disputed.is_empty() {
             let why = format!("{}: held here, and changed at the source", disputed.join(", "));
             if let RecordKey::ListEntry(range) = &key {
-                // No user can be suspended for it, so the round must fail.
+                // No user can be suspended for it. A refused entry fails a repeated import, which raises the alert.
                 return Err(ApiError::invalid(format!("{why}: `--overwrite ip_list_entry:{range}` replaces it")));
             }
             note = Some(why);

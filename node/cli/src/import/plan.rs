@@ -99,7 +99,7 @@ impl Job<'_> {
         revocations.begins_to_own = begins_to_own;
         revocations.has_field_writers = has_field_writers;
         revocations.written = written.message();
-        let has_lost_column = !layout.lost_columns.is_empty();
+        let has_lost_column = !layout.lost_columns.is_empty() || written.has_dropped_field;
         let columns = columns::to_record(&layout);
         let columns = (columns != earlier).then_some(columns);
         let (mut file, mut summary) =

@@ -30,6 +30,8 @@ pub(super) struct PlannedRecords {
     pending: Vec<v1::ImportRecord>,
     /// For each pending record, its position and those of the pending records that it refers to.
     positions: BTreeMap<Key, Vec<usize>>,
+    /// The records in which the source has changed a held field.
+    disputed: BTreeSet<Key>,
     /// The reason for each record that is refused or in conflict.
     unusable: BTreeMap<Key, String>,
     pub entries: Vec<Entry>,
@@ -135,6 +137,10 @@ impl PlannedRecords {
             self.note_revoking(candidate, judged);
             return Ok(());
         }
+        if judged.is_disputed {
+            self.disputed.insert(candidate.key.clone());
+        }
+
         match judged.kind() {
             NodeVerdict::Refused | NodeVerdict::Unspecified => {
                 self.reject(candidate.key, Verdict::Refused, with_advice(judged.reason))
@@ -145,7 +151,8 @@ impl PlannedRecords {
                 self.entries.push(entry(&key, Verdict::Unchanged, reason(&judged, note)));
 
                 // A node suspends the users of a disputed record only if it gets that record with their rows.
-                if judged.is_disputed {
+                // A row names only the group through which it has a folder.
+                if judged.is_disputed || needs.iter().any(|needed| self.disputed.contains(needed)) {
                     self.add_pending(key, &needs, message, true);
                 }
             }

@@ -13,12 +13,18 @@ pub(super) struct WrittenFields {
     /// `None` if the plan builds on the recorded fields.
     now: Option<BTreeSet<String>>,
     recorded: Option<v1::SourceMapping>,
+    /// Whether a recorded field is no longer mapped. Its empty value in a row may lift a restriction.
+    pub has_dropped_field: bool,
 }
 
 impl WrittenFields {
     pub fn new(prepared: &v1::PreparePlanResponse, mapping: &Mapping, scope: Scope) -> Self {
         let is_used = prepared.has_field_writers && scope == Scope::Everything;
-        WrittenFields { now: is_used.then(|| mapping.written_fields()), recorded: prepared.mapping.clone() }
+        let now = mapping.written_fields();
+        let recorded = prepared.mapping.clone();
+
+        let has_dropped_field = recorded.iter().flat_map(|it| &it.fields).any(|field| !now.contains(field));
+        WrittenFields { now: is_used.then_some(now), recorded, has_dropped_field }
     }
 
     /// Returns the fields with which a node must judge the rows.
