@@ -120,7 +120,8 @@ def test_a_new_row_of_a_former_name_inherits_nothing(node, name, case):
 
     is_same = case.startswith("same")
     assert ("is a new user" in plan) != is_same and node.show(name)["status"] == 1
-    assert [attempt(node, name, OTHER_PASSWORD) == ACCEPTED, node.admits_key(name), bool(node.groups(name))] == [is_same] * 3
+    inherited = [attempt(node, name, OTHER_PASSWORD) == ACCEPTED, node.admits_key(name), bool(node.groups(name))]
+    assert inherited == [is_same] * 3
 
 
 def test_a_plan_shows_both_values_and_warns_of_wider_access(node, name):
