@@ -101,19 +101,23 @@ def test_all_data_of_a_release_is_there(site, release):
 
     if "imports" in expected["records"]:
         finish_upload(site)
-        assert_edit_is_held(site)
+        assert_edit_is_held(site, release)
 
 
-def assert_edit_is_held(site):
+def assert_edit_is_held(site, release):
     run_round = "import csv users.csv --source table --password-format all-clear --apply"
     site.cli(run_round)
     assert site.show("user show ivy")["description"] == "edited"
-    site.log_in("ivy", password=PASSWORD)
 
-    table = TOP / "users.csv"
-    table.write_text(table.read_text().replace(",first", ",changed"))
-    site.cli(run_round)
-    assert "description: held here" in site.show("user show ivy")["lockout"]
+    if release.startswith("0.1.0"):
+        # That release has not recorded the row of an edited user, so any difference may be a revocation.
+        assert "older than the record of its row" in site.show("user show ivy")["lockout"]
+    else:
+        site.log_in("ivy", password=PASSWORD)
+        table = TOP / "users.csv"
+        table.write_text(table.read_text().replace(",first", ",changed"))
+        site.cli(run_round)
+        assert "description: held here" in site.show("user show ivy")["lockout"]
 
     site.cli(run_round + " --overwrite ivy")
     site.log_in("ivy", password=PASSWORD)

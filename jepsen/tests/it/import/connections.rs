@@ -118,7 +118,7 @@ async fn mariadb_is_read_in_any_type_and_tls_mode_and_never_written() {
     database.sql("CREATE USER certified IDENTIFIED BY 'secret' REQUIRE X509; GRANT SELECT ON old.* TO certified").await;
     let (url, plan) = (
         database.url().replace("old:", "certified:"),
-        format!("{PLAN} --table people --source tls --without password"),
+        format!("{PLAN} --table people --source tls --without password --harmless other,more"),
     );
     operator.write("old.url", format!("{url}?ssl-mode=REQUIRED"));
     operator.hears(1, &plan, "Access denied").await;

@@ -67,7 +67,8 @@ async fn the_same_command_again_changes_what_changed_and_cuts_nobody_for_nothing
     operator.hears(4, &format!("{PLAN} --apply"), "Is it the right table?").await;
     assert_eq!(operator.users().await, before);
     operator.run(0, "import undo old --all").await;
-    assert_eq!(operator.users().await.len(), 1);
+    let left = Vec::from_iter(operator.users().await.into_iter().map(|mut user| user["username"].take()));
+    assert_eq!(left, ["dan", "demo"], "only the user with an admin's value stays");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -121,7 +122,8 @@ async fn a_source_that_has_changed_its_shape_takes_nothing_away() {
     assert!(homes["users"] == 3 && homes["storage"] == "files" && homes["exists"] == true, "{plan}");
     let before = operator.users().await;
     operator.write("old.csv", format!("login,geheim\nann,{HASH}\nbob,first-secret"));
-    operator.hears(4, &format!("{PLAN} --apply"), "--field password=COLUMN").await;
+    operator.hears(4, &format!("{PLAN} --apply"), "no longer writes description, password").await;
+    operator.hears(4, PLAN, "--field password=COLUMN").await;
     // A missing option is no change of a password.
     operator.source_has("bob,first-secret,");
     operator.hears(4, "import csv old.csv --skip-refused --missing keep --apply", "all 1 rows are refused").await;

@@ -38,7 +38,7 @@ async fn edited_users_and_refused_rows_lose_their_revoked_credentials() {
     assert!(operator.lets_in("edited", "new-secret").await);
     assert_eq!(operator.get("users/edited").await["max_sessions"], 9);
 
-    operator.lists("login,password,keys edited,new-secret, homeless,new-secret, odd,, same,#,K");
+    operator.lists("login,password,keys,home,uid edited,new-secret,,, homeless,new-secret,,, odd,,,, same,#,K,,");
     operator.run(0, ROUND).await;
     assert!(operator.lets_in("homeless", "new-secret").await);
 }
