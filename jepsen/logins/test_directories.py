@@ -354,6 +354,18 @@ def test_an_admins_edit_holds_until_the_user_is_handed_back(nodes, name):
     assert attempt(nodes, name) == UNAVAILABLE and nodes.directory("gone")["state"] == "missing"
 
 
+def test_a_hook_revokes_what_an_admin_gave_first(nodes, name):
+    def after_a_login(*rights):
+        nodes.answer("auth", name, whole(name, permissions={"/": rights}))
+        assert attempt(nodes, name) == ACCEPTED
+        return nodes.get(f"users/{name}")["permissions"]["/"]
+
+    after_a_login("list")
+    nodes.cli("user", "update", name, "--permission", "/=*")
+
+    assert [after_a_login(right) for right in ["list", "*", "list"]] == [["*"], ["*"], ["list"]]
+
+
 def test_a_key_that_an_admin_has_removed_stays_out_although_the_hook_gives_it(nodes, name):
     nodes.answer("auth", name, whole(name, public_keys=[nodes.public_key]))
     nodes.client(name).leave()

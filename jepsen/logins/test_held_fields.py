@@ -82,6 +82,8 @@ def test_a_changed_held_field_suspends_its_user_and_delays_no_other_row(node, na
         assert [attempt(node, one["username"]) for one in rows] == [REFUSED, ACCEPTED]
     soon(lambda: node.metric("flotilla_import_suspended_users") >= 1, 30)
 
+    assert "held here" in node.command("user", "update", name, "--enable", code=2)
+
     if choice == "take-over":
         node.command("user", "take-over", name)
     node.imports(name, rows, *CLEAR, "--apply", *["--overwrite", name] * (choice == "overwrite"))
@@ -89,6 +91,33 @@ def test_a_changed_held_field_suspends_its_user_and_delays_no_other_row(node, na
     shown = node.show(name)
     assert attempt(node, name) == ACCEPTED
     assert (shown["quota_files"], shown["description"]) == (3 if choice == "overwrite" else 9, "a bakery")
+
+
+def test_the_same_password_on_both_sides_is_no_longer_held(node, name):
+    node.imports(name, [{"username": name, "password": PASSWORD}], *CLEAR, "--apply")
+    set_password(node, name)
+
+    node.imports(name, [{"username": name, "password": OTHER_PASSWORD}], *CLEAR, "--apply")
+    assert attempt(node, name, OTHER_PASSWORD) == ACCEPTED
+
+    node.imports(name, [{"username": name, "password": PASSWORD}], *CLEAR, "--apply")
+    assert [attempt(node, name, password) for password in [OTHER_PASSWORD, PASSWORD]] == [REFUSED, ACCEPTED]
+
+
+def test_a_row_beside_a_deleted_one_of_its_name_gets_no_former_password(node, name):
+    stays = {"username": f"{name}-stays", "deleted": 0, "email": "first@example.com"}
+    row = stays | {"username": name}
+    node.imports(name, [row, stays], "--apply")
+    set_password(node, name)
+
+    rows = [row | {"deleted": 1}, row | {"email": "second@example.com"}, stays]
+    for _ in range(2):
+        assert "a deleted row has the same name" in node.imports(name, rows, "--skip-refused", "--apply")
+        assert attempt(node, name, OTHER_PASSWORD) == REFUSED
+
+    for options in [["--same-user", name], []]:
+        node.imports(name, rows, "--apply", *options)
+        assert attempt(node, name, OTHER_PASSWORD) == ACCEPTED
 
 
 def test_a_refused_row_suspends_the_user_whose_held_key_it_has_lost(node, name, tmp_path):

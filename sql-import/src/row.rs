@@ -137,9 +137,13 @@ impl User {
     /// Returns the user as JSON. It includes the password only if that is a hash.
     pub fn json(&self) -> String {
         match &self.password {
-            Some(Password::Hash(hash)) => format!("{{\"password\":{},{}", json!(hash), &self.json[1..]),
+            Some(Password::Hash(hash)) => self.json_with_hash(hash),
             _ => self.json.clone(),
         }
+    }
+
+    pub fn json_with_hash(&self, hash: &str) -> String {
+        format!("{{\"password\":{},{}", json!(hash), &self.json[1..])
     }
 }
 

@@ -10,7 +10,7 @@ mod folders;
 mod overlaps;
 mod spool;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 
@@ -20,7 +20,7 @@ use flotilla_auth::name;
 pub use self::overlaps::Overlaps;
 use self::spool::Spool;
 use crate::catalog::Kind;
-use crate::row::{Outcome, Row, User};
+use crate::row::{DELETED, Outcome, Row, User};
 use crate::value::number::UNIT_HINT;
 use crate::{Layout, web_access};
 
@@ -49,6 +49,8 @@ pub struct RowIndex {
     digests: RandomState,
     /// The hash of each user name, with its row number. The list is sorted once all rows have been read.
     names: Vec<NameDigest>,
+    /// The hashes of the names in the rows that are marked as deleted.
+    deleted: HashSet<u64>,
     /// The list is sorted once all rows have been read.
     homes: Vec<Home>,
     doubtful_quota: Option<u64>,
@@ -163,8 +165,12 @@ impl RowIndex {
     fn note(&mut self, Row { number, username, outcome, .. }: &Row) {
         self.rows += 1;
         let row = *number as u32;
-        if !matches!(outcome, Outcome::Skipped(_)) {
-            self.names.push(self.name_digest(username, row));
+        match outcome {
+            Outcome::Skipped(why) if why == DELETED => {
+                _ = self.deleted.insert(self.digests.hash_one(username.as_str()))
+            }
+            Outcome::Skipped(_) => {}
+            _ => self.names.push(self.name_digest(username, row)),
         }
         let Outcome::User(user @ User { has_quota, writes, .. }) = outcome else { return };
         self.overlaps.add(row, user);
@@ -212,6 +218,10 @@ impl RowIndex {
     pub fn has(&self, username: &str) -> bool {
         let own = self.name_digest(username, 0);
         self.alike(own.folded).any(|other| other.exact == own.exact)
+    }
+
+    pub fn has_deleted(&self, username: &str) -> bool {
+        self.deleted.contains(&self.digests.hash_one(username))
     }
 
     /// Marks the row as refused if it conflicts with another row.

@@ -66,7 +66,7 @@ impl<'a> DirectoryLogins<'a> {
                 let why = "its directory only checks credentials, so it has nothing to reset";
                 return Err(ApiError::field("username", why));
             }
-            // A hook writes all fields. Only its section says which ones a server writes.
+            // A hook writes all fields. The fields of LDAP or Tahoe depend on the section that this node lacks.
             Some(None) if user.is_some_and(|user| !state.is_of_server(user)) => None,
             Some(None) => return Err(ApiError::field("username", "this node lacks its directory")),
         };

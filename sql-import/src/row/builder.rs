@@ -170,7 +170,7 @@ impl<'a> UserBuilder<'a> {
         if !keys.is_empty() {
             record["public_keys"] = keys.into();
         } else if user.password.is_none() && record["filters"]["checked_by"].as_str().is_none_or(str::is_empty) {
-            user.notes.push("cannot log in: neither password nor key, unless it is bound for sign-on".into());
+            user.notes.push("the row has no password and no key, so the user needs its own, or a sign-on".into());
         }
         user.store = store::place(&record["filesystem"]);
         user.home.take_if(|_| user.store.is_some());

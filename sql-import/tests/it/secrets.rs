@@ -22,7 +22,12 @@ fn a_file_without_a_header_is_described_by_column_numbers() {
 
 #[test]
 fn a_row_that_passes_for_a_header_shows_no_password() {
-    for table in ["ann,Tiger,user\nbob,Sommer,user\n", "user,Tiger-1\nbob,Sommer-2\n"] {
+    for table in [
+        "admin,Tiger,user\n",
+        "user,Tiger,/srv/a\n",
+        "ann,Tiger,user\nbob,Sommer,user\n",
+        "user,Tiger-1\nbob,Sommer-2\n",
+    ] {
         let text = suggestion(table);
 
         assert!(text.contains("not used: #2") && !text.contains("Tiger"), "{text}");

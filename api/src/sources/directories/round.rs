@@ -5,8 +5,8 @@ use std::sync::Arc;
 use flotilla_auth::name;
 use flotilla_model::command::{AnswerWrite, DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
 use flotilla_model::{
-    AccountId, Command, CommandId, FollowedAnswer, GroupSpec, HookCredentials, Name, Rule, State, User, UserSpec,
-    Username, WallTime, merge,
+    AccountId, ByField, Command, CommandId, FollowedAnswer, GroupSpec, HookCredentials, Name, Rule, State, User,
+    UserSpec, Username, WallTime, merge,
 };
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{DirectoryVerdict, Question};
@@ -190,9 +190,32 @@ impl Round<'_> {
     fn followed(&self, answer: &UserSpec) -> FollowedAnswer {
         let fields = self.bounds.fields.as_deref();
         match self.user {
+            Some(user) if fields.is_none() => self.state.follow_answer(user, &self.said_by_hook(user, answer), None),
             Some(user) => self.state.follow_answer(user, answer, fields),
             None => FollowedAnswer::of_new_user(answer.clone(), fields),
         }
+    }
+
+    /// Puts the hook's last values in place of those that the node has copied from the stored user.
+    /// An admin's grant among those would otherwise count as the hook's.
+    fn said_by_hook(&self, user: &User, answer: &UserSpec) -> UserSpec {
+        let mut said = answer.clone();
+        let Some(last) = self.state.last_answer(user) else { return said };
+
+        let json = &self.answer.fields;
+        let differing = answer.differing(&user.spec());
+        for field in answer.differing(&last.given) {
+            let is_said = match field {
+                "public_keys" => !json[field].is_null(),
+                _ if self.answer.is_whole => true,
+                "permissions" => json[field].as_object().is_some_and(|paths| paths.len() == answer.permissions.len()),
+                _ => !json[field].is_null() || !json["filters"][field].is_null(),
+            };
+            if !is_said && !differing.contains(&field) {
+                said.copy_field(field, &last.given);
+            }
+        }
+        said
     }
 
     /// Returns the source whose deleted row keeps the directory from creating this user.

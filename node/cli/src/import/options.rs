@@ -189,7 +189,9 @@ pub struct PlanOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum MissingPolicy {
     #[default]
+    /// Disables them. A later row of such a name is a new user.
     Disable,
+    /// Leaves them as they are. A later row of such a name gets that user, with its password and its links.
     Keep,
 }
 

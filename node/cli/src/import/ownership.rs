@@ -139,7 +139,7 @@ pub(super) async fn begin(
 ) -> Result<Vec<String>, CliError> {
     let Some(ownership) = plan.head.ownership else { return Ok(Vec::new()) };
 
-    // After `unfollow`, the plan's rows would leave the fields that admins have edited since, and it does not say so.
+    // After `unfollow`, later edits would stay held, although the plan shows the rows' values.
     if !ownership.is_new {
         return Ok(if run.owns_users { Vec::new() } else { vec!["the source no longer owns them".into()] });
     }

@@ -136,6 +136,7 @@ impl Job<'_> {
             };
             let mut checked = fetch_verdicts(link, request, rows, options, &mut directories, has_field_writers).await?;
             for checked in &mut checked {
+                checked.check_deleted_twin(&seen, options);
                 checked.count(&mut summary);
                 edits.compare(checked);
                 if checked.may_reach_more() {

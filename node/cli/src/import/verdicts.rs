@@ -7,6 +7,7 @@ use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::row::{Credentials, Outcome, Password, Rights, Row, User};
 use flotilla_sql_import::summary::Summary;
+use flotilla_sql_import::survey::RowIndex;
 use serde_json::value::RawValue;
 
 use super::directory_notes::DirectoryNotes;
@@ -14,6 +15,10 @@ use super::link::RetryingClient;
 use super::options::PlanOptions;
 use super::revocations::RowFacts;
 use crate::failure::CliError;
+
+const DELETED_TWIN: &str = "a deleted row has the same name, so this row may be a new user's. Remove the disabled user \
+                            here, and run once with `--overwrite NAME`. If it is the same user, run once with \
+                            `--same-user NAME`. Mapping created_at tells such rows apart";
 
 pub(super) fn user_of(row: &Row) -> Option<&User> {
     if let Outcome::User(user) = &row.outcome { Some(user) } else { None }
@@ -43,13 +48,16 @@ pub(super) async fn fetch_verdicts(
             is_same_user: has_field_writers && options.is_same_user(&row.username),
         })
     };
-    let request = v1::JudgeRowsRequest {
+    let mut request = v1::JudgeRowsRequest {
         rows: rows.iter().filter_map(to_request).collect(),
         merges: true,
         tried_logins: directories.tried_logins.into(),
         ..request
     };
-    let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
+    let mut answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
+    if add_fitting_hashes(&mut request, &rows, &answer) {
+        answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
+    }
     directories.take(&answer);
 
     let mut verdicts = answer.verdicts.into_iter();
@@ -58,6 +66,23 @@ pub(super) async fn fetch_verdicts(
         CheckedRow(row, node_verdict.unwrap_or_default())
     };
     Ok(rows.into_iter().map(checked).collect())
+}
+
+/// Gives a disputed row the user's stored hash, if that fits the row's clear password. Returns whether any does.
+/// A node cannot compare the two, so it would suspend a user who has the same password on both sides.
+fn add_fitting_hashes(request: &mut v1::JudgeRowsRequest, rows: &[Row], answer: &v1::JudgeRowsResponse) -> bool {
+    let mut has_added = false;
+    let users = rows.iter().filter_map(user_of);
+    for ((user, asked), verdict) in users.zip(&mut request.rows).zip(&answer.verdicts) {
+        if let Some(Password::Clear(text)) = &user.password
+            && verdict.check.as_ref().is_some_and(|check| check.is_dispute)
+            && flotilla_auth::verify_password(&verdict.adopted_hash, text.as_bytes()).is_ok_and(|fits| fits)
+        {
+            asked.user_json = user.json_with_hash(&verdict.adopted_hash);
+            has_added = true;
+        }
+    }
+    has_added
 }
 
 impl CheckedRow {
@@ -94,6 +119,19 @@ impl CheckedRow {
              {option}--field {field}=COLUMN, or --without {field} to clear it",
             self.0.username
         )))
+    }
+
+    /// Takes a changed row for another user's, if a deleted row has its name and no date tells the two apart.
+    pub fn check_deleted_twin(&mut self, seen: &RowIndex, options: &PlanOptions) {
+        let username = &self.0.username;
+        let changes = self.1.kind() == Kind::Change && self.1.fields.iter().any(|field| field != "status");
+        let has_date = user_of(&self.0).is_some_and(|user| user.created_at.is_some());
+
+        if changes && !self.1.renews && !has_date && seen.has_deleted(username) && !options.is_same_user(username) {
+            let reason = DELETED_TWIN.into();
+            self.1 =
+                v1::RowVerdict { kind: Kind::Conflict.into(), reason, is_another_user: true, ..Default::default() };
+        }
     }
 
     /// Leaves the row out if it would create a user. Returns whether it would.

@@ -45,7 +45,7 @@ pub(super) use self::round::narrowed;
 pub use self::round::{PlannedRound, Unapplied};
 pub use self::row_outcome::{RowChange, RowOutcome};
 pub(super) use self::secret::forget_saved_secrets;
-pub(super) use self::suspension::{end_suspension, user_disabled, user_enabled};
+pub(super) use self::suspension::{check_no_choice_waits, end_suspension, user_disabled, user_enabled};
 pub(super) use self::write::{disable_created, revoking, taken_over};
 use super::{Scope, before_level_17, put_secret, validate};
 use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};

@@ -17,11 +17,16 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
         return Ok(done);
     }
 
+    let only_enables = command.patch == UserPatch { status: Some(Status::Enabled), ..UserPatch::default() };
+    if only_enables {
+        super::import::check_no_choice_waits(scope.state, &before)?;
+    }
+
     let done = change_user::apply(scope, &before, spec)?;
     if command.patch.status == Some(Status::Disabled) {
         super::status::disabled_on_purpose(scope, &before, &command.patch);
     }
-    if command.patch == (UserPatch { status: Some(Status::Enabled), ..UserPatch::default() }) {
+    if only_enables {
         super::import::user_enabled(scope, &command.username);
     }
     confirm(scope, &before, command);

@@ -188,6 +188,11 @@ impl Suspension {
         self.reason.ends_with(Self::CHOICE)
     }
 
+    /// Returns whether a held field of the user, or of its group or folder, keeps it out.
+    pub(crate) fn waits_for_choice(&self) -> bool {
+        self.is_dispute() || self.reason.contains(": held here")
+    }
+
     pub fn is_by_directory(&self) -> bool {
         self.reason.starts_with(Self::BY_DIRECTORY)
     }

@@ -99,7 +99,11 @@ impl State {
 
     /// Returns what a completed answer does to a user whom its directory writes.
     pub fn follow_answer(&self, user: &User, answer: &UserSpec, fields: Option<&[&str]>) -> FollowedAnswer {
-        let last = self.last_answered(user, fields);
+        let mut last = self.last_answered(user, fields);
+        if fields.is_none() {
+            self.adopt_repeated_grants(user, &mut last, answer);
+        }
+
         let now = self.stated(user, &last, answer, fields);
         let is_mapped = |field: &str| fields.is_none_or(|fields| fields.contains(&field));
 
@@ -110,6 +114,23 @@ impl State {
         let given = UserSpec { status: answer.status, ..followed.given };
         let dispute = why.map(|why| format!("{why}: drop the edit with `directory reset NAME`"));
         FollowedAnswer::new(spec, given, fields, dispute)
+    }
+
+    /// Makes each held value a hook's own that the hook states too, and that grants more than its `last` one.
+    /// Otherwise the hook's return to its last value would look like no change, and would revoke nothing.
+    fn adopt_repeated_grants(&self, user: &User, last: &mut UserSpec, answer: &UserSpec) {
+        let own = user.spec();
+        let differing = answer.differing(&own);
+
+        for field in last.differing(&own) {
+            let mut adopted = last.clone();
+            adopted.copy_field(field, &own);
+
+            let is_repeated = !differing.contains(&field) && field != "home_dir";
+            if is_repeated && !self.lifted_by(user, last, &adopted).is_empty() {
+                *last = adopted;
+            }
+        }
     }
 
     /// Returns what the directory itself says in an answer, which the node has completed from the stored user.
@@ -150,7 +171,7 @@ impl State {
             return Some(format!("{}: held here, and changed in the directory", disputed.join(", ")));
         }
 
-        // The paths of groups may need a role that only an admin has given.
+        // Without the role that an admin has given, a group's path with `%role%` would fail, and hide its rights.
         let in_force =
             |spec: &UserSpec| self.with_inherited(user, UserSpec { role: values.role.clone(), ..spec.clone() });
         let keeps_right = !retained(&in_force(values), &in_force(last), &in_force(given)).is_empty();

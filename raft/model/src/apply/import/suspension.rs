@@ -3,9 +3,11 @@
 //! A suspension is a lockout. It leaves the user's own status and revision alone, so its end undoes no disabling.
 
 use crate::apply::tenancy::Writer;
-use crate::apply::{Scope, change_user};
+use crate::apply::{Scope, change_user, validate};
 use crate::level::IMPORT_REVOCATIONS;
-use crate::{CommandOutput, ImportState, Name, RecordKey, Source, State, Suspension, User, UserSpec, Username};
+use crate::{
+    CommandOutput, ImportState, Name, RecordKey, Refusal, Source, State, Suspension, User, UserSpec, Username,
+};
 
 /// The number of rounds whose rights a suspension retains. It keeps the row within a snapshot chunk.
 const MAX_GIVEN: usize = 3;
@@ -82,6 +84,16 @@ pub(super) fn resume(scope: &mut Scope<'_>, source: &Name, username: &Username) 
 pub(in crate::apply) fn end_suspension(scope: &mut Scope<'_>, username: &Username) {
     if scope.remove::<Suspension>(username).is_some() {
         update_lockout(scope, username);
+    }
+}
+
+/// Refuses to enable a user whom a held field keeps out. That field may have a key or a right that is revoked.
+pub(in crate::apply) fn check_no_choice_waits(state: &State, user: &User) -> Result<(), Refusal> {
+    match state.suspension(&user.username) {
+        Some(row) if state.has_field_writers() && row.locks_out && row.waits_for_choice() => {
+            Err(validate::invalid("status", format_args!("the user is suspended: {}", row.reason)))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -87,7 +87,8 @@ fn restore(scope: &mut Scope<'_>, origin: &RecordOrigin, all: bool) -> Option<Co
         scope.put(row);
     }
 
-    // The command has stored the undone values as the source's. With them, the next round would miss their changes.
+    // Restoring the record has noted the undone values as the source's last ones. The next round would then see no
+    // change at the source, and would not apply it again.
     scope.beside_budget(|scope| scope.remove::<crate::GivenRecord>(&origin.key));
     Some(done)
 }

@@ -170,7 +170,7 @@ fn store(
     let before = undo_record(scope.state, &source, user, spec.password_hash == user.password_hash);
     let created = scope.state.origin(username).map_or(0, |origin| origin.created);
 
-    // An origin in step would hide the directory's last answer, and the directory could then revoke nothing that it gave.
+    // `last_answer` ignores a user whose origin has its revision. A change in the directory would then suspend nobody.
     let keeps_answers = !ends_answers && scope.state.last_answer(user).is_some();
 
     let secret_name = SealedSecret::name_for(username);
