@@ -30,6 +30,8 @@ def test_a_rolling_upgrade_gives_no_right_and_loses_no_revocation(site, programs
     def rights(*names):
         return [site.log_in(name) for name in names]
 
+    site.restarts = list(site.restarts)
+
     def upgrade(node):
         config = site.folder / f"node{node + 1}/flotilla.toml"
         config.write_text(config.read_text().replace("revoke_as_sftpgo = false\n", ""))

@@ -69,8 +69,8 @@ fn has_username_column(header: &[String], mapping: &Mapping) -> bool {
 /// Returns the names of the columns, with a number such as `#2` in place of each that may be a password.
 ///
 /// In a file without a header, a row with a cell such as `user` passes for one, and a plan prints the columns' names.
-/// Such a row has no column of passwords, so the names of a header that has one all stay. A single known name proves
-/// no header.
+/// Such a row has no column of passwords, so the names of a header that has one all stay. `user` alone proves no
+/// header, because it is also a common role and account.
 fn column_names(header: &[String], below: &[(u64, String)], separator: u8, mapping: &Mapping) -> Vec<String> {
     let mut known = Vec::from_iter(FIELDS.iter().filter_map(|field| field.guess(header)).cloned());
     known.extend(mapping.fields.values().flat_map(|rule| rule.columns()).cloned());
@@ -81,8 +81,8 @@ fn column_names(header: &[String], below: &[(u64, String)], separator: u8, mappi
         return header.to_vec();
     }
 
-    let known_names = header.iter().filter(|name| is_listed(&known, name)).count();
-    let is_row = known_names < 2 || repeats_name_cell(header, below, separator);
+    let has_only_user = header.iter().filter(|name| is_listed(&known, name)).all(|name| normalize(name) == "user");
+    let is_row = has_only_user || repeats_name_cell(header, below, separator);
     let mut names = header.to_vec();
     for (at, name) in names.iter_mut().enumerate() {
         let is_odd = name.contains(|c: char| c.is_ascii_digit() || "!$%&*+=@^~{}".contains(c));

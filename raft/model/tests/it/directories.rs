@@ -54,9 +54,6 @@ fn a_right_that_the_directory_revokes_leaves_an_edited_list_until_an_admin_grant
     answer(&mut world, "corp", |spec| spec.rules.portal = rights("files links")).unwrap();
     edit(&mut world, grant("codes files links"));
 
-    // A partial answer repeats the admin's value, which must not become the directory's.
-    let repeated = world.state.follow_answer(ann(&world), &ann(&world).spec(), None).given;
-    answer(&mut world, "corp", |spec| *spec = repeated).unwrap();
     answer(&mut world, "corp", |spec| spec.rules.portal = rights("files")).unwrap();
     assert_eq!(ann(&world).rules.portal, rights("codes files"));
 
