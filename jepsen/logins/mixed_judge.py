@@ -85,9 +85,9 @@ class Account:
             self.may_be_suspended, self.is_suspended = bool(self.may_give), False
 
     def open_as_admin(self):
-        """An admin may let a suspended user in. The next round or login decides again."""
+        """An admin may let in a user whom a refused row suspends. The next round decides again."""
         self.closed_by.clear()
-        self.is_suspended = self.may_be_suspended = False
+        self.may_be_suspended = False
         self.owed = frozenset()
 
 

@@ -83,8 +83,14 @@ class Story:
     @step
     def open(self, who, name):
         account = self.accounts[name]
-        is_accepted = self.is_accepted(who, name, self.site.set_status(who, name, is_open=True))
+        answer = self.site.set_status(who, name, is_open=True)
+        if who == "admin" and (account.is_suspended or account.may_be_suspended) and not answer:
+            print("# refused until an admin chooses a side")
+            return
+
+        is_accepted = self.is_accepted(who, name, answer)
         if who == "admin" and is_accepted:
+            assert not account.is_suspended, "enabling has ended the suspension for a held field"
             account.open_as_admin()
         # The node may refuse a tenant only while another source has the account closed.
         elif is_accepted or account.closed_by == {"tenant"}:

@@ -8,7 +8,7 @@ import os
 import random
 
 import pytest
-from mixed_release import restore
+from mixed_release import ROWS, restore
 from mixed_sources import LDAP_GROUPS, WAYS, serving
 from mixed_story import Story
 from owned_story import OwnedStory
@@ -333,6 +333,11 @@ def test_the_first_round_after_an_upgrade_leaves_nobody_what_logins_have_widened
 
     printed = site.run_round()
 
-    rights = {"reopened": None, "dropped": None, "created": None, "unharmed": {"table-rule"}}
-    assert {name: site.log_in(name) for name in rights} == rights, printed
-    assert "held here: groups" in line_of(printed, "stripped")
+    # Those logins have also replaced the rows' keys, and the table has another key than in the backup.
+    assert [site.log_in(name) for name in ROWS] == [None] * len(ROWS), printed
+    assert "public_keys: held here" in line_of(printed, "unharmed")
+
+    printed = site.run_round("--overwrite=*")
+
+    rights = {"stripped": {"table-group"}, "created": {"table-rule"}, "unharmed": {"table-rule"}}
+    assert {name: site.log_in(name) for name in ROWS} == dict.fromkeys(ROWS) | rights, printed
