@@ -291,8 +291,11 @@ def test_tahoe_accounts_keep_their_root_capabilities(cluster, old, tahoe):
     command = ["import", "accounts", accounts, "--plan", old.plan_file, "--apply"]
     shown = cluster.cli(*command, "--gateway", tahoe.url)
     assert root.split(":")[2] not in shown + old.plan_file.read_text()
-    with pytest.raises(CommandFailed, match="filesystem: an earlier run"):
-        cluster.cli(*command)
+    pytest.raises(CommandFailed, cluster.cli, *command).match("no longer writes home_dir")
+
+    # A home that is no longer mapped stays where it is.
+    cluster.cli(*command[:-1])
+    old.apply()
     assert Client.log_in(cluster.ports[1], old.name, password="secret").read("letter") == b"hello"
     cluster.sftp(old.name, "ls letter")
 
