@@ -26,7 +26,7 @@ refusals() {
   flotilla user update demo --quota-size 1MiB --quota-files 1 --permission '/=*' --permission /out=list,download
   random 3000000 large
   fails scp -O large n1:too-large
-  sftp n1 'mkdir out' '-put small out/not-allowed' 'put small first' '-put small one-too-many'
+  sftp n1 '-put small out/not-allowed' 'put small first' '-put small one-too-many'
   for name in too-large not-allowed one-too-many; do soon says open_refused grep "/$name" node1/node.log; done
 }
 
